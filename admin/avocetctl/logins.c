@@ -54,7 +54,9 @@ int logins_passwd(const struct control *c)
 
 int logins_remove(const struct control *c)
 {
-    char *path = control_path(LOGINS "/", c->words[0], "");
+    char *path =
+        control_path(LOGINS "/", c->words[0],
+                     c->discard ? "?purge=true&discard=true" : "?purge=true");
     int rc = control_change(c, "DELETE", path, NULL);
     mem_free(path);
     return rc;

@@ -10,8 +10,6 @@
 
 /* The comments name the subject. */
 enum mistake_kind {
-    MISTAKE_SESSION_TAKEN,       /* a client id */
-    MISTAKE_SESSION_RESUMED,     /* a client id */
     MISTAKE_SHORT_TIMEOUT,       /* a client id */
     MISTAKE_QOS0_UNLIMITED,      /* a group */
     MISTAKE_SCHEDULES_CANCELLED, /* their owner */

@@ -114,6 +114,7 @@ struct session_access access_table(struct access *a)
     access_bind_authentication(&table);
     access_bind_authorization(&table);
     access_bind_hooks(&table);
+    access_bind_names(&table);
     return table;
 }
 
@@ -170,6 +171,7 @@ int access_open(struct access **out, const struct config *cfg, char *error)
         mem_free(a);
         return rc;
     }
+    access_assess_names(a);
     *out = a;
     return 0;
 }

@@ -10,7 +10,8 @@
  * - A client without any credentials comes in where its listener allows
  *   anonymous clients, and nowhere else.
  * - A user name that no plugin can check is a label: it comes in where
- *   anonymous clients may.
+ *   anonymous clients may. It is ignored if the listener's rules also serve a
+ *   listener that checks names.
  * - A user name proved by the transport needs no password.
  * - Clients do not publish to $SYS, unless system_publish is on and a plugin
  *   allows it. So $SYS is asked about even where decides() says no. The state
@@ -59,6 +60,8 @@ struct tls_psk access_psk(struct access *a);
 /* Does any realm have plugins that give rights? If not, all that
  * access_allow_late() would deny is $SYS. */
 bool access_decides(const struct access *a);
+/* Does anything but the user database check user names? */
+bool access_has_other_logins(const struct access *a);
 /* May this message go out now, though its publisher is not connected here (a
  * delayed message, a will)? Where the listener that it came through is not
  * known, all realms have to allow it. For one that `was_denied`, every source

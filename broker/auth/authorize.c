@@ -25,8 +25,8 @@ static enum session_decision decision_of(int answer)
 static uint64_t key_of(const struct session_question *q,
                        const struct session_request *r)
 {
-    uint64_t what =
-        (uint64_t)r->action << 16 | (uint64_t)r->qos << 8 | (r->retain ? 1 : 0);
+    uint64_t what = (uint64_t)r->action << 16 | (uint64_t)r->qos << 8 |
+                    (r->shared ? 2 : 0) | (r->retain ? 1 : 0);
     return hash_u64(hash_bytes(r->topic.p, r->topic.len) ^
                     hash_u64(q->conn + hash_u64(what)));
 }
@@ -169,6 +169,7 @@ static int ask_right(struct access *a, unsigned realm,
     if (question != NULL && (question->flags & IS_RECHECK) != 0) {
         act.flags |= AVOCET_ACT_BACKGROUND;
     }
+    act.flags |= r->shared ? GROUP_RULES_ACT_SHARED : 0;
     if (!host_asks(a->host, realm, HOST_AUTHORISE)) {
         return system ? AVOCET_DENY : AVOCET_ALLOW;
     }
@@ -235,6 +236,19 @@ static bool bars(void *ctx, const struct session_identity *who,
     const struct avocet_client client = access_client_of(who, l);
     int answer = host_authorise(a->host, l->policy.realm, &client, &act, NULL);
     return answer != AVOCET_ALLOW && answer != AVOCET_IGNORE;
+}
+
+static bool invites(void *ctx, const struct session_identity *who,
+                    struct bytes subscription, uint8_t qos)
+{
+    struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, who->listener);
+    if (l == NULL) {
+        return false;
+    }
+    const struct avocet_client client = access_client_of(who, l);
+    return host_invites(a->host, l->policy.realm, &client,
+                        text_of(subscription), qos);
 }
 
 static bool decides(void *ctx, unsigned listener, enum session_action action)
@@ -340,6 +354,11 @@ bool access_allow_late(struct access *a, const struct machine_late *late)
     if (!late->external_login) {
         who.client.grant = text_of(database_login_grant());
     }
+    /* The session of a will has its client's name, even if that is ignored. */
+    if (!late->external_login && who.client.listener < a->listener_count &&
+        a->names[who.client.listener] == SESSION_NAMES_IGNORED) {
+        who.client.username = text_of((struct bytes){0});
+    }
     for (; who.realm < who.end; who.realm++) {
         if (ask_right(a, who.realm, &who.client, 0, &r, NULL) != AVOCET_ALLOW) {
             return false;
@@ -362,6 +381,7 @@ void access_bind_authorization(struct session_access *table)
 {
     table->allow = allow;
     table->bars = bars;
+    table->invites = invites;
     table->decides = decides;
     table->trusts_subscriptions = trusts_subscriptions;
     table->has_delivery_rules = has_delivery_rules;

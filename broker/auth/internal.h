@@ -17,6 +17,7 @@ struct access {
      * them. */
     struct listener_options listeners[CONFIG_LISTENERS_MAX];
     size_t listener_count, realm_count;
+    enum session_names names[CONFIG_LISTENERS_MAX]; /* by listener */
     atomic_bool system_publish;
     _Atomic uint32_t message_size_max;
     struct host *host;
@@ -67,6 +68,11 @@ struct host_question access_question_of(const struct session_question *q,
 struct exchange_access *access_reply_create(uint64_t conn, uint32_t ticket);
 /* Counts a request to the plugins, and returns `answer`. */
 int access_note_asked(struct access *a, int answer);
+
+/* ---- names.c */
+/* Fills in a->names, once the host is open. */
+void access_assess_names(struct access *a);
+void access_bind_names(struct session_access *table);
 
 /* ---- bridges.c */
 bool access_holds_listener(const struct access *a,

@@ -23,8 +23,8 @@ static size_t size_of(const struct config_option *o)
     switch ((enum config_kind)o->kind) {
     case CONFIG_BOOL:
     case CONFIG_BOOL_NOT:
-    case CONFIG_EITHER:
         return sizeof(bool);
+    case CONFIG_CHOICE:
     case CONFIG_SWITCH:
     case CONFIG_U8:
         return sizeof(uint8_t);

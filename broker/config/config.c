@@ -80,6 +80,7 @@ void config_init(struct config *c)
                    .outbox_bytes_max = 16u << 20,
                    .session_expiry_max = UINT32_MAX,
                    .empty_client_id = true,
+                   .session_owner = SESSION_OWNER_CHECKED,
                    .subscriptions_max = 100000,
                    .packet_filters_max = 10000,
                    .topic_levels_max = 128,

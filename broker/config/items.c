@@ -59,8 +59,8 @@ static void put_value(struct buf *out, const struct config_option *o,
         buf_add_str(out, on ? "true" : "false");
         break;
     }
-    case CONFIG_EITHER:
-        buf_add_str(out, o->words[*(const bool *)slot]);
+    case CONFIG_CHOICE:
+        buf_add_str(out, o->words[*(const uint8_t *)slot]);
         break;
     case CONFIG_SWITCH:
         buf_add_str(out, config_switch_name(*(const uint8_t *)slot));

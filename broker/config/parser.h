@@ -90,7 +90,7 @@ struct config_parser {
 enum config_kind {
     CONFIG_BOOL,
     CONFIG_BOOL_NOT, /* stored the other way round */
-    CONFIG_EITHER,   /* a bool, written as one of the two `words` */
+    CONFIG_CHOICE,   /* a byte: the index of one of the `words` */
     CONFIG_SWITCH,   /* enum config_switch, in a byte */
     CONFIG_U8,
     CONFIG_U16,
@@ -138,7 +138,7 @@ struct config_option {
     uint64_t min, max;
     void (*take)(struct config_parser *p, char **words, size_t n);
     const char *why;
-    const char *words[2]; /* CONFIG_EITHER: for false, for true */
+    const char *words[3]; /* CONFIG_CHOICE */
     const char *setting; /* the limit of the machine that it is; NULL: none */
 };
 

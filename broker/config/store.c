@@ -17,7 +17,7 @@ void *config_option_slot(const struct config_option *o, void *base)
     switch ((enum config_kind)o->kind) {
     case CONFIG_BOOL:
     case CONFIG_BOOL_NOT:
-    case CONFIG_EITHER:
+    case CONFIG_CHOICE:
     case CONFIG_SWITCH:
     case CONFIG_U8:
     case CONFIG_U16:
@@ -147,16 +147,18 @@ static void store_bool(struct config_parser *p, const struct config_option *o,
     }
 }
 
-static void store_either(struct config_parser *p, const struct config_option *o,
-                         bool *slot)
+static void store_choice(struct config_parser *p, const struct config_option *o,
+                         uint8_t *slot)
 {
-    bool second = strcmp(p->value, o->words[1]) == 0;
-    if (second || strcmp(p->value, o->words[0]) == 0) {
-        *slot = second;
-    } else {
-        config_complain(p, "%s must be %s or %s, not '%s'", p->option,
-                        o->words[0], o->words[1], config_show(p, p->value));
+    for (size_t i = 0; i < sizeof o->words / sizeof o->words[0]; i++) {
+        if (strcmp(p->value, o->words[i]) == 0) {
+            *slot = (uint8_t)i;
+            return;
+        }
     }
+    config_complain(p, "%s must be %s, %s or %s, not '%s'", p->option,
+                    o->words[0], o->words[1], o->words[2],
+                    config_show(p, p->value));
 }
 
 static void store_switch(struct config_parser *p, uint8_t *slot)
@@ -191,8 +193,8 @@ static void store(struct config_parser *p, const struct config_option *o,
     case CONFIG_BOOL_NOT:
         store_bool(p, o, slot);
         break;
-    case CONFIG_EITHER:
-        store_either(p, o, slot);
+    case CONFIG_CHOICE:
+        store_choice(p, o, slot);
         break;
     case CONFIG_SWITCH:
         store_switch(p, slot);
@@ -240,7 +242,7 @@ static void cut_extra(struct config_parser *p, const struct config_option *o)
     size_t len = strcspn(p->value, CONFIG_BLANKS);
     const char *rest = p->value + len + strspn(p->value + len, CONFIG_BLANKS);
     bool word = o->kind == CONFIG_BOOL || o->kind == CONFIG_BOOL_NOT ||
-                o->kind == CONFIG_EITHER || o->kind == CONFIG_WARNED ||
+                o->kind == CONFIG_CHOICE || o->kind == CONFIG_WARNED ||
                 o->kind == CONFIG_ADDRESS;
     bool several = config_option_is_text(o) || o->kind == CONFIG_TAKE ||
                    o->kind == CONFIG_REST || o->kind == CONFIG_IGNORED ||

@@ -282,5 +282,12 @@
 #define DEDUP_WINDOW_LEVEL 10U
 /* All nodes know the mesh's lag notices and probes. */
 #define MESH_LAG_LEVEL 10U
+/* A session records whether its user name was checked, and is then that user's.
+ */
+#define CHECKED_SESSIONS_LEVEL 10U
+/* A tenant's queue admits no consumer of another tenant. */
+#define TENANT_QUEUES_LEVEL 10U
+/* A login can end with its rules, while its time-outs still fire. */
+#define LOGIN_PURGE_LEVEL 10U
 
 #endif

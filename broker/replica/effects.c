@@ -678,6 +678,7 @@ static void on_setting(void *ctx, struct bytes name, struct bytes value)
     replica_bans_changed(ctx, name, value);
     replica_database_changed(ctx, name, value);
     replica_config_changed(ctx, name, value);
+    replica_tenants_note_setting(r, name);
     replica_clock_changed(name, value);
 }
 

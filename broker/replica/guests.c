@@ -18,6 +18,7 @@ struct guest {
     uint64_t conn;
     uint64_t since_ms; /* boot time: a starting node has no cluster time */
     size_t len, username_len;
+    bool name_checked;
     uint8_t client_id[]; /* and the user name after it */
 };
 
@@ -162,15 +163,18 @@ static bool refuse_by_rule(struct replica *r, uint64_t conn,
 }
 
 /* As far as this node can know it. `before` may be NULL. */
-static bool has_other_user(const struct replica *r, const struct guest *before,
-                           const struct command_open *open)
+static bool is_forbidden(const struct replica *r, const struct guest *before,
+                         const struct command_open *open)
 {
     if (before == NULL) {
-        return machine_has_other_user(r->machine, open, replica_now_ms(r));
+        return machine_forbids_open(r->machine, open, replica_now_ms(r));
     }
-    return !bytes_equal(
+    bool same_name = bytes_equal(
         bytes_of(before->client_id + before->len, before->username_len),
         open->username);
+    return (open->same_user && !same_name) ||
+           (open->respects_owner && before->name_checked &&
+            !(same_name && open->name_checked));
 }
 
 static void add(struct replica *r, uint64_t conn,
@@ -183,6 +187,7 @@ static void add(struct replica *r, uint64_t conn,
     g->since_ms = clock_boot_ms();
     g->len = client_id.len;
     g->username_len = open->username.len;
+    g->name_checked = open->name_checked;
     bytes_put(bytes_put(g->client_id, client_id), open->username);
     hashmap_add(&r->guests, &g->node, hash);
     (void)u64map_put(&r->guests_by_conn, conn, g);
@@ -200,7 +205,7 @@ void replica_guest_comes(struct replica *r, uint64_t conn,
     uint64_t hash = hash_bytes(client_id.p, client_id.len);
     const struct guest *before =
         guest_of(hashmap_get(&r->guests, hash, is_client, &client_id));
-    if (open->same_user && has_other_user(r, before, open)) {
+    if (is_forbidden(r, before, open)) {
         replica_refuse(r, conn, REASON_NOT_AUTHORIZED);
         return;
     }

@@ -117,6 +117,7 @@ struct replica {
         bool measured; /* in this turn */
         uint64_t due_ms; /* cluster time of the next review */
         struct share_grace grace;
+        bool changed; /* a tenant or a policy, since the last review */
     } tenants;
     struct replica_logins logins;
     uint64_t unmatched_log_ms; /* cluster time of the next such log line */
@@ -253,7 +254,13 @@ void replica_guest_comes(struct replica *r, uint64_t conn,
 uint64_t replica_guest_gone(struct replica *r, uint64_t conn);
 void replica_guests_close(struct replica *r);
 
-/* ---- owner.c: OPEN with `same_user` or `may_inherit` */
+/* ---- owner.c: an OPEN for another user's session */
+/* Removes the flags that other nodes cannot decode yet. */
+void replica_owner_downgrade(const struct replica *r,
+                             struct exchange_command *x);
+/* Is it a client's OPEN with the local client id of a bridge? */
+bool replica_owner_is_bridge(const struct replica *r,
+                             const struct exchange_command *x);
 /* Does what the state machine cannot decide, and may rewrite the command. True
  * if the OPEN was refused or has gone back to its worker: `x` is consumed. */
 bool replica_owner_takes(struct replica *r, struct exchange_command *x);

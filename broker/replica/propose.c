@@ -168,7 +168,7 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
  * its incarnation is open: before, they wait for it with what is logged. They
  * may overtake commands of the same client that wait for the disk: those stand
  * for themselves (nothing in them refers to a transient session's state). An
- * OPEN with `same_user` overtakes no OPEN, which may be another user's. */
+ * OPEN that respects owners overtakes no OPEN, which may be another user's. */
 static bool command_is_volatile(struct replica *r, struct bytes command)
 {
     if (!r->alone || r->incarnation == 0) {
@@ -179,7 +179,8 @@ static bool command_is_volatile(struct replica *r, struct bytes command)
     if (command_next(&reader, &c) != 1 || machine_needs_log(r->machine, &c)) {
         return false;
     }
-    return c.type != COMMAND_OPEN || !c.open.same_user ||
+    return c.type != COMMAND_OPEN ||
+           !(c.open.same_user || c.open.respects_owner) ||
            *replica_opens_in_flight(r, c.open.client_id) == 0;
 }
 
@@ -304,6 +305,7 @@ static void apply_or_propose(struct replica *r,
 
 void replica_take_command(struct replica *r, struct exchange_command *c)
 {
+    replica_owner_downgrade(r, c);
     struct bytes command = buf_bytes(&c->command);
     replica_note_reconnect(r, command);
     c->guest = c->guest && !replica_has_quorum(r);
@@ -313,6 +315,10 @@ void replica_take_command(struct replica *r, struct exchange_command *c)
                        c->again ? REASON_ADMINISTRATIVE_ACTION : REASON_BANNED);
     } else if (take_apart(r, c)) {
         /* done */
+    } else if (replica_owner_is_bridge(r, c)) {
+        refuse(r, c->conn, REASON_NOT_AUTHORIZED,
+               mem_strdup("the client identifier belongs to a bridge; use "
+                          "another one"));
     } else if (replica_owner_takes(r, c)) {
         return;
     } else {

@@ -1,6 +1,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/share_rate.h"
 #include "broker/replica/internal.h"
+#include "broker/state/model/queue_access.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/linger.h"
 
@@ -351,9 +352,16 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
 static void group_joined(struct replica *r, const struct group *g,
                          const struct group_member *m)
 {
+    bool foreign = !queue_access_admits_member(r->machine, m);
+    if (foreign) {
+        (void)u64map_put(&r->routes.foreign, m->row.key, r);
+    } else {
+        (void)u64map_remove(&r->routes.foreign, m->row.key);
+    }
     for (unsigned w = 0; w < r->workers; w++) {
         struct exchange_route *e = group_route(r, w, g);
         e->kind = EXCHANGE_ROUTE_JOIN;
+        e->foreign = foreign;
         fill_member(r, e, g, m);
     }
 }
@@ -367,6 +375,7 @@ static void group_left(struct replica *r, const struct group *g,
         e->member = m->row.key;
     }
     share_room_unref(u64map_remove(&r->routes.rooms, m->row.key));
+    (void)u64map_remove(&r->routes.foreign, m->row.key);
 }
 
 /* The group itself is there, or changed; or it is gone: then a durable one must
@@ -394,6 +403,26 @@ void replica_group_changed(struct replica *r, const struct group *g,
         group_left(r, g, m);
         if (g->member_count == 0 && !g->durable) {
             group_known(r, g, false);
+        }
+    }
+}
+
+void replica_review_foreign_members(struct replica *r)
+{
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(machine_groups(r->machine), &cursor)) != NULL) {
+        if (g->policy.tenant.len == 0 && r->routes.foreign.count == 0) {
+            continue;
+        }
+        LIST_FOREACH_LINK (it, &g->members) {
+            const struct group_member *m =
+                container_of(it, struct group_member, link);
+            bool was_admitted =
+                u64map_get(&r->routes.foreign, m->row.key) == NULL;
+            if (was_admitted != queue_access_admits_member(r->machine, m)) {
+                group_joined(r, g, m);
+            }
         }
     }
 }
@@ -495,4 +524,5 @@ void replica_routes_close(struct replica *r)
     }
     u64map_close(&r->routes.rotors);
     u64map_close(&r->routes.rooms);
+    u64map_close(&r->routes.foreign);
 }

@@ -35,8 +35,9 @@ struct replica_routes {
     uint64_t epoch_done; /* all up to this one are answered */
     uint64_t flushed;    /* index up to which epochs cover all changes */
     uint64_t published;
-    struct u64map rotors; /* group id -> struct share_rotor */
-    struct u64map rooms;  /* member id -> struct share_room */
+    struct u64map rotors;  /* group id -> struct share_rotor */
+    struct u64map rooms;   /* member id -> struct share_room */
+    struct u64map foreign; /* a set: members with exchange_route.foreign */
 };
 
 /* A worker has its first subscription of `filter` (no $share prefix), or lost
@@ -48,6 +49,9 @@ void replica_route_changed(struct replica *r, struct bytes filter,
                            uint64_t nodes, bool durable);
 void replica_group_changed(struct replica *r, const struct group *g,
                            const struct group_member *m, bool joined);
+/* Tells the workers of members whose admission has changed. Linear in the
+ * groups and their members. */
+void replica_review_foreign_members(struct replica *r);
 /* Workers of this node with plain subscriptions that match. */
 uint64_t replica_workers_for(struct replica *r, struct bytes topic);
 /* Puts the changes into the routes items, and opens an epoch if there are any.

@@ -8,6 +8,8 @@
 #include "broker/state/commands/fire.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/queue_access.h"
+#include "broker/state/model/tenants.h"
 #include "broker/state/quota/session_charge.h"
 #include "broker/state/routing/route.h"
 
@@ -174,9 +176,33 @@ static bool admits_filter(struct replica *r,
     return true;
 }
 
+static void refuse_foreign_queues(const struct replica *r,
+                                  struct exchange_subscribe *x)
+{
+    for (uint32_t i = 0; i < x->count; i++) {
+        struct exchange_filter *f = &x->filters[i];
+        struct machine_session s;
+        struct topic_filter parsed;
+        if (!f->tenant_only || topic_filter_parse(&parsed, f->full) != 0) {
+            continue;
+        }
+        bool named = !x->name_ignored &&
+                     machine_session_by_id(r->machine, x->session, &s);
+        if (queue_access_admits(r->machine, &parsed,
+                                named ? s.username : (struct bytes){0},
+                                replica_now_ms(r))) {
+            f->tenant_only = false;
+        } else {
+            f->reason = REASON_NOT_AUTHORIZED;
+            x->refusal = EXCHANGE_OTHER_TENANT;
+        }
+    }
+}
+
 void replica_tenant_admit_filters(struct replica *r,
                                   struct exchange_subscribe *x)
 {
+    refuse_foreign_queues(r, x);
     const struct quotas *q = machine_quotas(r->machine);
     const struct session_charge *session =
         machine_session_charge(r->machine, x->session);
@@ -265,6 +291,15 @@ uint64_t replica_share_grace_ms(struct replica *r, enum quota_bound bound)
     return applies ? quota_left(grace->until_ms, replica_now_ms(r)) : 0;
 }
 
+void replica_tenants_note_setting(struct replica *r, struct bytes name)
+{
+    struct reader rest = reader_of(name);
+    r->tenants.changed |=
+        topic_starts_with(name, SHARE_SETTING) ||
+        bytes_equal_str(reader_bytes(&rest, strlen(TENANT_SETTING)),
+                        TENANT_SETTING);
+}
+
 void replica_tenants_step(struct replica *r)
 {
     const struct quotas *q = machine_quotas(r->machine);
@@ -280,6 +315,10 @@ void replica_tenants_step(struct replica *r)
     }
     r->tenants.due_ms = now_ms + REVIEW_INTERVAL_MS;
     review_grace(r, q, now_ms);
+    if (r->tenants.changed) {
+        r->tenants.changed = false;
+        replica_review_foreign_members(r);
+    }
     if (all != NULL && !q->has_tenants) {
         user_connections_forget(all, user_is_in_use, q->holdings);
     }

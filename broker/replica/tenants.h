@@ -38,6 +38,8 @@ bool replica_tenants_are_tight(struct replica *r, size_t bytes);
  * machine will not know. Call once for each request, also to unsubscribe. */
 void replica_tenant_admit_filters(struct replica *r,
                                   struct exchange_subscribe *x);
+/* Call when a setting has changed. */
+void replica_tenants_note_setting(struct replica *r, struct bytes name);
 /* Call in each turn. */
 void replica_tenants_step(struct replica *r);
 

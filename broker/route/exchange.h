@@ -125,6 +125,7 @@ struct exchange_command {
      * for its subscriptions. The item then returns as EXCHANGE_INHERIT with
      * that list, and the worker posts it again if it allows every filter. */
     bool may_inherit;
+    bool own_bridge; /* OPEN: of one of this node's bridges */
     struct buf subscriptions; /* command_filter_next() */
     struct buf command;
 };
@@ -140,12 +141,17 @@ struct exchange_filter {
     bool existed; /* in the session before (for retain handling 1) */
     bool turns;   /* the worker's first subscription of it, or its last went:
                      others must know */
+    bool tenant_only; /* a tenant's queue admits it only for that tenant; on
+                         its return: it was refused for that */
     bool joins;   /* its group's messages wait for the SUBACK; the worker's */
     uint32_t subscription_id;
     uint64_t offset; /* of a stream; see broker/mqtt/stream_filter.h */
     struct job_options jobs;
     uint8_t reason; /* in: >= 0x80: refused by the worker already, skip */
 };
+#define EXCHANGE_OTHER_TENANT                                                  \
+    "the queue belongs to another tenant; add the user to that tenant, or "    \
+    "give it an allow rule that names the queue"
 struct exchange_subscribe {
     struct inbox_item item;
     const char *refusal; /* a constant reason string for SUBACK, or NULL */
@@ -159,6 +165,7 @@ struct exchange_subscribe {
     bool silent;        /* no SUBACK: the client did not ask */
     bool awaited;       /* an exchange_subscribed is wanted, and not yet sent */
     bool send_retained; /* false for quiet ones */
+    bool name_ignored;  /* the client counts as anonymous despite its name */
     bool retained_lookup; /* its one filter's value precedes the SUBACK */
     uint8_t version;
     uint16_t packet_id;
@@ -348,6 +355,7 @@ struct exchange_route {
     uint64_t session;
     uint64_t node, conn;      /* member: where it is; node 0: offline */
     uint64_t identity, since; /* member: as in struct group_member */
+    bool foreign;             /* member: the group's tenant does not admit it */
     uint8_t qos;
     bool retain_as_published;
     uint32_t subscription_id;

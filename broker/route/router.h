@@ -11,6 +11,7 @@
 #define BROKER_ROUTE_ROUTER_H
 
 #include "base/bytes.h"
+#include "base/hashmap.h"
 #include "base/list.h"
 #include "broker/filter/index.h"
 #include "broker/mqtt/share_strategy.h"
@@ -73,6 +74,7 @@ struct router_group {
     struct router_keys *keys;      /* of strategies that always choose alike */
     struct router_member *members; /* by id */
     size_t member_count, member_cap;
+    struct u64map foreign; /* a set: sessions with exchange_route.foreign */
 };
 
 /* Value of a filter. Most have one receiver, which lies within. */

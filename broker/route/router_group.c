@@ -30,6 +30,7 @@ void router_group_free(struct router_group *g)
     buf_close(&g->key);
     buf_close(&g->full);
     free_keys(g->keys);
+    u64map_close(&g->foreign);
     mem_free(g->members);
     mem_free(g);
 }
@@ -84,6 +85,7 @@ void router_group_join(struct router_group *g,
     size_t at = router_group_position(g, route->member);
     if (is_member(g, at, route->member)) {
         share_room_unref(g->members[at].room);
+        (void)u64map_remove(&g->foreign, g->members[at].session);
     } else if (g->members == NULL) {
         /* Every worker has this array, and many groups have one member. */
         g->members = mem_alloc(sizeof *g->members);
@@ -106,6 +108,9 @@ void router_group_join(struct router_group *g,
         .retain_as_published = route->retain_as_published,
         .subscription_id = route->subscription_id,
         .room = route->room == NULL ? NULL : share_room_ref(route->room)};
+    if (route->foreign) {
+        (void)u64map_put(&g->foreign, route->session, g);
+    }
     count_unacked(g, &g->members[at]);
     forget_keys(g);
 }
@@ -124,6 +129,7 @@ void router_group_leave(struct router_group *g, uint64_t member)
         return;
     }
     share_room_unref(g->members[at].room);
+    (void)u64map_remove(&g->foreign, g->members[at].session);
     g->member_count--;
     memmove(&g->members[at], &g->members[at + 1],
             (g->member_count - at) * sizeof *g->members);

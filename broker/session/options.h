@@ -9,6 +9,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* Which sessions only their own user may open. */
+enum session_owner {
+    SESSION_OWNER_ANY,     /* none */
+    SESSION_OWNER_USER,    /* all */
+    SESSION_OWNER_CHECKED, /* see machine_forbids_open() */
+};
+
 /* Limits and policies, one copy per worker; replaced as a whole on reload. */
 struct session_limits {
     uint32_t packet_size_max;    /* bytes, fixed header included */
@@ -52,7 +59,7 @@ struct session_limits {
     bool system_publish; /* clients with the right may publish to $SYS */
     bool delayed_expiry_from_publish; /* delayed_expiry publish */
     bool refuse_without_quorum;       /* see apart.h */
-    bool session_owner_user;          /* session_owner user */
+    uint8_t session_owner;            /* enum session_owner */
     /* Texts a client may be given; empty: none. Owned by the configuration. */
     const char *response_information; /* prefix [MQTT-3.1.2-28] */
     const char *server_reference;     /* with 0x9C when the node is drained */

@@ -128,6 +128,7 @@ struct session_request {
     uint8_t qos;
     bool retain;
     bool due; /* it was allowed when it came in, and goes out now */
+    bool shared; /* SUBSCRIBE: it takes messages away from a group's members */
 };
 #define SESSION_NO_RULES_SIZE 1u
 /* What comes with a login, for as long as the connection lives. */
@@ -180,6 +181,14 @@ enum session_hook {
     SESSION_HOOK_WELCOME,
     SESSION_HOOK_DELIVER,
 };
+/* What a user name is worth on a listener, unless the transport or an enhanced
+ * authentication has proved it. */
+enum session_names {
+    SESSION_NAMES_LABELS,    /* no listener of this node checks names */
+    SESSION_NAMES_UNCHECKED, /* another one does */
+    SESSION_NAMES_IGNORED,   /* with the same rules: it counts as anonymous */
+    SESSION_NAMES_CHECKED,   /* a plugin checks it */
+};
 enum session_event { SESSION_EVENT_CONNECTED, SESSION_EVENT_DISCONNECTED };
 /* The one right-to-act decision (broker/auth/access.c); asked at entry and at each
  * late delivery. Any thread. */
@@ -207,6 +216,12 @@ struct session_access {
      * given in its whole form. NULL: false. */
     bool (*bars)(void *ctx, const struct session_identity *who,
                  struct bytes subscription, uint8_t qos);
+    /* True for a superuser, or if an allow rule names this shared subscription.
+     * NULL: false. */
+    bool (*invites)(void *ctx, const struct session_identity *who,
+                    struct bytes subscription, uint8_t qos);
+    /* NULL: SESSION_NAMES_LABELS. */
+    enum session_names (*names)(void *ctx, unsigned listener);
     /* False: every such request of that listener's clients is allowed, allow()
      * need not be called. */
     bool (*decides)(void *ctx, unsigned listener, enum session_action action);

@@ -94,6 +94,7 @@ _avocetctl()
         "streams messages "*) next="--limit" ;;
         "streams delete "*) next="--yes --dry-run" ;;
         "logins list "*) next="--page --limit" ;;
+        "logins remove "*) next="--discard" ;;
         "rules list "*) next="--page --limit" ;;
         "keys rotate "*) next="--force" ;;
         "tenants list "*) next="--limit" ;;

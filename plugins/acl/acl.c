@@ -1,6 +1,7 @@
 /* The plugin "acl-file": rights from a file, see rules.h. Immutable. */
 #include "base/mem.h"
 #include "plugins/acl/rules.h"
+#include "plugins/api/group_rules.h"
 #include "plugins/api/shipped.h"
 
 #include <string.h>
@@ -32,13 +33,36 @@ static struct bytes text(struct avocet_text t)
     return bytes_of(t.data, t.size);
 }
 
+static int judge_group(const struct rules *rules,
+                       const struct avocet_client *client,
+                       const struct avocet_act *act)
+{
+    const struct bytes id = text(client->client_id);
+    const struct bytes user = text(client->username);
+    if ((act->flags & GROUP_RULES_ACT_NAMED) != 0) {
+        return rules_name_group(rules, id, user, text(act->topic))
+                   ? AVOCET_ALLOW
+                   : AVOCET_IGNORE;
+    }
+    return rules_deny(rules, id, user, text(act->topic)) ? AVOCET_DENY
+                                                         : AVOCET_IGNORE;
+}
+
 /* The file has no right to subscribe: what goes out to the client is judged
- * message by message. */
+ * message by message. But a group's member that may read nothing would only
+ * turn the group's jobs into dead letters. */
 static int acl_authorise(void *state, const struct avocet_client *client,
                          const struct avocet_act *act, uint64_t request)
 {
+    if (act->action == GROUP_RULES_ACTION) {
+        return judge_group(state, client, act);
+    }
     if (act->action == AVOCET_SUBSCRIBE) {
-        return AVOCET_ALLOW;
+        bool futile =
+            (act->flags & GROUP_RULES_ACT_SHARED) != 0 &&
+            !rules_allow_some(state, text(client->client_id),
+                              text(client->username), text(act->topic));
+        return futile ? AVOCET_DENY : AVOCET_ALLOW;
     }
     enum rules_access access =
         act->action == AVOCET_DELIVER ? RULES_READ : RULES_WRITE;
@@ -53,6 +77,7 @@ const struct avocet_plugin acl_plugin = {
     .abi = AVOCET_PLUGIN_ABI,
     .name = "acl-file",
     .version = "1",
+    .flags = GROUP_RULES_PLUGIN_FLAG,
     .open = acl_open,
     .close = acl_close,
     .authorise = acl_authorise,

@@ -1,10 +1,12 @@
 #include "plugins/acl/rules.h"
 
+#include "base/filter_sets.h"
 #include "base/hash.h"
 #include "base/hashmap.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "plugins/kit/rights.h"
 
 #include <assert.h>
 #include <stddef.h>
@@ -26,9 +28,15 @@ struct node {
     struct bytes text;
 };
 
+/* The lines of one user, of anonymous clients, or the patterns. */
+struct section {
+    struct node *root;
+    struct buf readable; /* blobs: the filters of lines that allow reading */
+};
+
 struct user {
     struct hashmap_node in_users;
-    struct node *root;
+    struct section section;
     struct bytes name; /* behind the struct */
 };
 
@@ -36,7 +44,8 @@ struct rules {
     struct hashmap levels; /* struct node */
     struct hashmap users;  /* struct user */
     struct node *all;
-    struct node *anonymous, *patterns; /* roots */
+    struct section anonymous, patterns;
+    size_t deny_levels; /* of the longest filter of a deny line */
     bool has_patterns;
     bool deny_client_id, deny_username; /* a deny pattern has %c, %u */
 };
@@ -167,6 +176,26 @@ static void add_filter(struct rules *r, struct node *root, bool pattern,
     at->here |= access;
 }
 
+static void add_line(struct rules *r, struct section *to, uint8_t access,
+                     struct bytes filter)
+{
+    static const char alias[] = "$share/$queue/"; /* of $queue/ */
+    if (filter.len >= strlen(alias) &&
+        memcmp(filter.p, alias, strlen(alias)) == 0) {
+        filter = bytes_of(filter.p + strlen("$share/"),
+                          filter.len - strlen("$share/"));
+    }
+    add_filter(r, to->root, to == &r->patterns, access, filter);
+    if ((access & RULES_READ) != 0) {
+        buf_add_blob(&to->readable, filter);
+    }
+    size_t levels = 1;
+    for (size_t i = 0; access == DENY && i < filter.len; i++) {
+        levels += filter.p[i] == '/';
+    }
+    r->deny_levels = levels > r->deny_levels ? levels : r->deny_levels;
+}
+
 /* ---- users */
 static bool user_is(const struct hashmap_node *node, const void *key)
 {
@@ -183,17 +212,17 @@ static struct user *find_user(const struct rules *r, struct bytes name)
 }
 
 /* Lines of the same user may stand in several places. */
-static struct node *user_root(struct rules *r, struct bytes name)
+static struct section *user_section(struct rules *r, struct bytes name)
 {
     struct user *u = find_user(r, name);
     if (u == NULL) {
         u = mem_zalloc(1, sizeof *u + name.len);
         memcpy(u + 1, name.p, name.len);
         u->name = bytes_of(u + 1, name.len);
-        u->root = make_node(r, NULL, bytes_of(NULL, 0));
+        u->section.root = make_node(r, NULL, bytes_of(NULL, 0));
         hashmap_add(&r->users, &u->in_users, hash_bytes(name.p, name.len));
     }
-    return u->root;
+    return &u->section;
 }
 
 /* ---- lines */
@@ -250,7 +279,7 @@ static const char *filter_error(struct bytes filter)
 struct parser {
     struct rules *rules;
     struct lines *lines;
-    struct node *root; /* whom topic lines are for */
+    struct section *section; /* whom topic lines are for */
     char *error;
     size_t error_size;
 };
@@ -332,7 +361,7 @@ static int take_topic(struct parser *p, bool pattern, struct bytes rest)
         r->deny_client_id |= access == DENY && has_substitute(rest, 'c');
         r->deny_username |= access == DENY && has_substitute(rest, 'u');
     }
-    add_filter(r, pattern ? r->patterns : p->root, pattern, access, rest);
+    add_line(r, pattern ? &r->patterns : p->section, access, rest);
     return 0;
 }
 
@@ -355,7 +384,7 @@ static int take_line(struct parser *p, struct bytes line)
         return lines_error(p->lines, p->error, p->error_size,
                            "\"user\" needs a user name");
     }
-    p->root = user_root(p->rules, line);
+    p->section = user_section(p->rules, line);
     return 0;
 }
 
@@ -363,11 +392,11 @@ int rules_create(struct rules **out, struct lines *lines, char *error,
                  size_t error_size)
 {
     struct rules *r = mem_zalloc(1, sizeof *r);
-    r->anonymous = make_node(r, NULL, bytes_of(NULL, 0));
-    r->patterns = make_node(r, NULL, bytes_of(NULL, 0));
+    r->anonymous.root = make_node(r, NULL, bytes_of(NULL, 0));
+    r->patterns.root = make_node(r, NULL, bytes_of(NULL, 0));
     struct parser p = {.rules = r,
                        .lines = lines,
-                       .root = r->anonymous,
+                       .section = &r->anonymous,
                        .error = error,
                        .error_size = error_size};
     struct bytes line;
@@ -390,8 +419,12 @@ void rules_destroy(struct rules *r)
     size_t cursor = 0;
     struct hashmap_node *u;
     while ((u = hashmap_next(&r->users, &cursor)) != NULL) {
-        mem_free(container_of(u, struct user, in_users));
+        struct user *user = container_of(u, struct user, in_users);
+        buf_close(&user->section.readable);
+        mem_free(user);
     }
+    buf_close(&r->anonymous.readable);
+    buf_close(&r->patterns.readable);
     hashmap_close(&r->users);
     hashmap_close(&r->levels);
     while (r->all != NULL) {
@@ -498,28 +531,149 @@ static bool is_dangerous(const struct query *q)
            (r->deny_username && has_any(q->username, "/"));
 }
 
+/* NULL if the user has no lines. */
+static const struct section *own_section(const struct query *q)
+{
+    if (q->username.len == 0) {
+        return &q->rules->anonymous;
+    }
+    const struct user *u = find_user(q->rules, q->username);
+    return u != NULL ? &u->section : NULL;
+}
+
+/* Returns DENY, `access`, or 0 if no line decides. */
+static unsigned decide(const struct query *q, enum rules_access access,
+                       struct bytes topic)
+{
+    const struct section *own = own_section(q);
+    if (topic.len == 0) {
+        return 0;
+    }
+    unsigned found = own == NULL ? 0 : gather(q, own->root, topic, true);
+    if ((found & (DENY | access)) == 0 && q->rules->has_patterns) {
+        found = gather(q, q->rules->patterns.root, topic, true);
+        found &= is_dangerous(q) ? DENY : ~0U;
+    }
+    return (found & DENY) != 0 ? DENY : found & access;
+}
+
 bool rules_allow(const struct rules *r, struct bytes client_id,
                  struct bytes username, enum rules_access access,
                  struct bytes topic)
 {
-    struct query q = {.rules = r, .client_id = client_id, .username = username};
-    const struct user *u = username.len == 0 ? NULL : find_user(r, username);
-    const struct node *root = username.len == 0 ? r->anonymous
-                              : u != NULL       ? u->root
-                                                : NULL;
-    if (topic.len == 0) {
+    const struct query q = {r, client_id, username};
+    return decide(&q, access, topic) == (unsigned)access;
+}
+
+/* ---- shared subscriptions */
+bool rules_deny(const struct rules *r, struct bytes client_id,
+                struct bytes username, struct bytes subscription)
+{
+    const struct query q = {r, client_id, username};
+    return decide(&q, RULES_READ, subscription) == DENY;
+}
+
+typedef bool readable_fn(const struct query *q, struct bytes line,
+                         struct bytes wanted);
+
+static void fill_pattern(struct buf *out, const struct query *q,
+                         struct bytes pattern)
+{
+    buf_clear(out);
+    for (size_t i = 0; i < pattern.len; i++) {
+        struct bytes part = bytes_of(pattern.p + i, 1);
+        int next = i + 1 < pattern.len ? pattern.p[i + 1] : 0;
+        if (part.p[0] == '%' && (next == 'u' || next == 'c')) {
+            part = next == 'u' ? q->username : q->client_id;
+            i++;
+        }
+        buf_add(out, part.p, part.len);
+    }
+}
+
+/* Does `test` hold for the filter of a line that lets the client read? */
+static bool any_readable(const struct query *q, readable_fn *test,
+                         struct bytes wanted)
+{
+    const struct section *own = own_section(q);
+    struct reader lines =
+        reader_of(own != NULL ? buf_bytes(&own->readable) : (struct bytes){0});
+    bool found = false;
+    while (!found && reader_left(&lines) > 0) {
+        found = test(q, reader_blob(&lines), wanted);
+    }
+    struct buf filled = {0};
+    lines = reader_of(buf_bytes(&q->rules->patterns.readable));
+    while (!found && reader_left(&lines) > 0) {
+        fill_pattern(&filled, q, reader_blob(&lines));
+        found = test(q, buf_bytes(&filled), wanted);
+    }
+    buf_close(&filled);
+    return found;
+}
+
+static bool names_group(const struct query *q, struct bytes line,
+                        struct bytes subscription)
+{
+    return rights_names_group(line, subscription) &&
+           decide(q, RULES_READ, subscription) == RULES_READ;
+}
+
+bool rules_name_group(const struct rules *r, struct bytes client_id,
+                      struct bytes username, struct bytes subscription)
+{
+    const struct query q = {r, client_id, username};
+    return any_readable(&q, names_group, subscription);
+}
+
+/* Appends the levels that two overlapping filters have in common, each with a
+ * '/' after it. Returns whether both end in '#', which is left out. */
+static bool intersect(struct buf *out, struct bytes a, struct bytes b)
+{
+    struct bytes x = {0};
+    struct bytes y = {0};
+    for (bool more = true; more;) {
+        bool a_ends = bytes_equal_str(x, "#") || !cut_level(&a, &x);
+        bool b_ends = bytes_equal_str(y, "#") || !cut_level(&b, &y);
+        bool a_open = bytes_equal_str(x, "#");
+        bool b_open = bytes_equal_str(y, "#");
+        if (a_open && b_open) {
+            return true;
+        }
+        struct bytes level =
+            a_open || (!b_open && bytes_equal_str(x, "+")) ? y : x;
+        buf_add(out, level.p, level.len);
+        buf_add_u8(out, '/');
+        more = (a_open || !a_ends) && (b_open || !b_ends);
+    }
+    return false;
+}
+
+/* A level '+' in a topic matches only wildcards. So if any topic of a length
+ * escapes the deny lines, the one with '+' at each open level does. */
+static bool leaves_topic(const struct query *q, struct bytes line,
+                         struct bytes filter)
+{
+    if (!filter_overlaps(line, filter)) {
         return false;
     }
-    uint8_t own = root == NULL ? 0 : gather(&q, root, topic, true);
-    if ((own & DENY) != 0) {
-        return false;
+    struct buf topic = {0};
+    size_t longer =
+        intersect(&topic, line, filter) ? q->rules->deny_levels + 1 : 0;
+    bool found = false;
+    for (size_t i = 0; !found && i <= longer; i++) {
+        found = topic.len > 0 &&
+                decide(q, RULES_READ, bytes_of(topic.data, topic.len - 1)) ==
+                    RULES_READ;
+        buf_add_str(&topic, "+/");
     }
-    if ((own & access) != 0) {
-        return true;
-    }
-    if (!r->has_patterns || is_dangerous(&q)) {
-        return false;
-    }
-    uint8_t found = gather(&q, r->patterns, topic, true);
-    return (found & DENY) == 0 && (found & access) != 0;
+    buf_close(&topic);
+    return found;
+}
+
+bool rules_allow_some(const struct rules *r, struct bytes client_id,
+                      struct bytes username, struct bytes filter)
+{
+    const struct query q = {r, client_id, username};
+    return any_readable(&q, leaves_topic, filter);
 }

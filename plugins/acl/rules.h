@@ -39,5 +39,16 @@ struct bytes rules_cut_comment(struct bytes line);
 bool rules_allow(const struct rules *r, struct bytes client_id,
                  struct bytes username, enum rules_access access,
                  struct bytes topic);
+/* May it read at least one topic that the filter matches? This and
+ * rules_name_group() are linear in the client's lines and the patterns. */
+bool rules_allow_some(const struct rules *r, struct bytes client_id,
+                      struct bytes username, struct bytes filter);
+/* These two take a shared subscription with its prefix. Does a deny line decide
+ * it? */
+bool rules_deny(const struct rules *r, struct bytes client_id,
+                struct bytes username, struct bytes subscription);
+/* Does a line that allows reading name it? See rights_names_group(). */
+bool rules_name_group(const struct rules *r, struct bytes client_id,
+                      struct bytes username, struct bytes subscription);
 
 #endif

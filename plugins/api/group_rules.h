@@ -11,5 +11,10 @@
 /* In avocet_act.action. The topic has the group's prefix. The plugin answers at
  * once. AVOCET_ALLOW only ends this check, and grants nothing. */
 #define GROUP_RULES_ACTION 0x100U
+/* In avocet_act.flags, with GROUP_RULES_ACTION: the result is AVOCET_ALLOW for
+ * a superuser or an allow rule that names the group, and else AVOCET_IGNORE. */
+#define GROUP_RULES_ACT_NAMED (UINT64_C(1) << 63U)
+/* In avocet_act.flags, with AVOCET_SUBSCRIBE: it is a shared subscription. */
+#define GROUP_RULES_ACT_SHARED (UINT64_C(1) << 62U)
 
 #endif

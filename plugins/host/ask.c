@@ -488,3 +488,29 @@ int host_authorise(struct host *h, unsigned realm,
                ? AVOCET_ALLOW
                : answer;
 }
+
+bool host_invites(struct host *h, unsigned realm,
+                  const struct avocet_client *client,
+                  struct avocet_text subscription, uint8_t qos)
+{
+    const struct avocet_act named = {.struct_size = sizeof named,
+                                     .action = GROUP_RULES_ACTION,
+                                     .topic = subscription,
+                                     .qos = qos,
+                                     .flags = GROUP_RULES_ACT_NAMED};
+    /* No message has such a topic, so only a superuser's grant allows this. */
+    const struct avocet_act superuser = {.struct_size = sizeof superuser,
+                                         .action = AVOCET_DELIVER,
+                                         .topic = subscription};
+    struct request r = request_of(h, realm, HOST_AUTHORISE, client, NULL);
+    for (size_t n = 0; !host_is_stopping(h) && n < r.realm->count; n++) {
+        struct instance *i = &r.realm->v[n];
+        bool knows_groups = judges(&i->load.plugin, &named);
+        r.act = knows_groups ? named : superuser;
+        if (knows_groups ? call(&r, i, 0) == AVOCET_ALLOW
+                         : grant_delivers(&r, i)) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -70,6 +70,12 @@ bool host_has_keys(const struct host *h, unsigned realm);
 /* Is there an instance of this built-in plugin? */
 bool host_has_plugin(const struct host *h, unsigned realm,
                      const struct avocet_plugin *plugin);
+/* Is there one that checks logins, other than this built-in one (or NULL)? */
+bool host_has_logins(const struct host *h, unsigned realm,
+                     const struct avocet_plugin *except);
+/* Does one of the realm authorize by rules that `other` has too? That is so if
+ * `other` has the same plugin, with at least the same options. */
+bool host_shares_rules(const struct host *h, unsigned realm, unsigned other);
 /* Has host_stop() been called? */
 bool host_is_stopping(const struct host *h);
 /* Failures of plugins so far. */
@@ -104,6 +110,11 @@ int host_delivery_rules(struct host *h, unsigned realm,
                         const struct avocet_act *act,
                         const struct host_question *question,
                         struct buf *rules);
+/* Is the client a superuser, or has it an allow rule that names this shared
+ * subscription? See GROUP_RULES_ACT_NAMED. */
+bool host_invites(struct host *h, unsigned realm,
+                  const struct avocet_client *client,
+                  struct avocet_text subscription, uint8_t qos);
 /* One step of an enhanced authentication. */
 struct host_step {
     const struct avocet_step *from_client;

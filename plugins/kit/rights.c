@@ -105,6 +105,15 @@ bool rights_has_group_prefix(const struct right *rule)
            begins_with(rule->filter, "$queue/");
 }
 
+bool rights_names_group(struct bytes filter, struct bytes subscription)
+{
+    const size_t prefix = strlen("$queue/");
+    return rights_has_group_prefix(&(struct right){.filter = filter}) &&
+           (bytes_equal(filter, subscription) ||
+            (filter.len > prefix && filter.p[prefix] != '+' &&
+             filter.p[prefix] != '#' && filter_covers(filter, subscription)));
+}
+
 bool rights_is_group_deny(const struct right *rule)
 {
     return (rule->flags & (RIGHT_ALLOW | RIGHT_SUBSCRIBE)) == RIGHT_SUBSCRIBE &&
@@ -220,6 +229,12 @@ static bool fits_delivery(const struct right *r, struct bytes filter,
            filter_covers(filter, topic);
 }
 
+static bool seeks_name(const struct avocet_act *act)
+{
+    return act->action == GROUP_RULES_ACTION &&
+           (act->flags & GROUP_RULES_ACT_NAMED) != 0;
+}
+
 static bool fits_topic(const struct right *r, struct bytes filter,
                        const struct avocet_act *act)
 {
@@ -232,15 +247,18 @@ static bool fits_topic(const struct right *r, struct bytes filter,
         filter.p += strlen("$share/");
         filter.len -= strlen("$share/");
     }
+    if (seeks_name(act) && !rights_names_group(filter, topic)) {
+        return false;
+    }
     return (r->flags & RIGHT_EXACT) != 0 ? bytes_equal(filter, topic)
                                          : filter_covers(filter, topic);
 }
 
 static bool fits_act(const struct right *r, const struct avocet_act *act)
 {
+    unsigned counted = RIGHT_ALLOW | (seeks_name(act) ? 0 : RIGHT_BARS);
     if (act->action == GROUP_RULES_ACTION &&
-        (!rights_has_group_prefix(r) ||
-         (r->flags & (RIGHT_ALLOW | RIGHT_BARS)) == 0)) {
+        (!rights_has_group_prefix(r) || (r->flags & counted) == 0)) {
         return false;
     }
     bool publish = act->action == AVOCET_PUBLISH;

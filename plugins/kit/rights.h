@@ -93,6 +93,9 @@ size_t rights_count(struct bytes packed);
 
 /* Does the rule's filter begin with $share/ or $queue/? */
 bool rights_has_group_prefix(const struct right *rule);
+/* Does a rule's filter name this shared subscription? It must be equal, or
+ * match it without a wildcard directly after $share/ or $queue/. */
+bool rights_names_group(struct bytes filter, struct bytes subscription);
 /* Does it deny subscriptions by such a filter, with or without RIGHT_BARS? */
 bool rights_is_group_deny(const struct right *rule);
 /* Is one of the rules such a deny rule without RIGHT_BARS? */

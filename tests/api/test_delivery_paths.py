@@ -18,6 +18,8 @@ def group_path(group):
 
 
 class OneNodeTest(TwoUsersCase):
+    options = ("user_database true", "session_owner any")
+
     def setUp(self):
         super().setUp()
         self.topic = "a/" + self.name

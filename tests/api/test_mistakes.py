@@ -99,20 +99,6 @@ class WarningTest(MistakeCase):
 class AlarmTest(MistakeCase):
     """Alarms take seconds, so all mistakes are made before the first wait."""
 
-    def take_a_session(self, client_id, second_user):
-        first = self.connect(client_id, clean=False, expiry=600, username="alice")
-        first.subscribe(client_id, 1)
-        self.connect().publish(client_id, "unacknowledged", 1)
-        self.connect(client_id, clean=False, expiry=600, username=second_user)
-
-    def return_as_another_user(self, client_id, clean):
-        first = self.connect(client_id, clean=False, expiry=600, username="token-1")
-        first.subscribe(client_id, 1)
-        first.disconnect()
-        self.node.wait_offline(client_id, 20)
-        self.connect().publish(client_id, "waiting", 1)
-        return self.connect(client_id, clean=clean, expiry=600, username="token-2")
-
     def pass_a_pause(self, topic, qos):
         self.put("$queue/" + topic, declared=True)
         self.connect().subscribe("$queue/" + topic, 1)
@@ -158,10 +144,6 @@ class AlarmTest(MistakeCase):
 
     def test_each_alarm_names_the_mistake_and_not_the_correct_use_before_it(self):
         self.wait_behind_a_long_job()
-        self.take_a_session("resumed", "alice")
-        renewed = self.return_as_another_user("renewed", False)
-        self.assertEqual(renewed.message().payload, b"waiting")
-        self.take_a_session("taken", "bob")
         self.pass_a_pause("stored", 1)
         self.pass_a_pause("passed", 0)
         self.crash_on_a_job("restarted", 3)
@@ -172,9 +154,7 @@ class AlarmTest(MistakeCase):
         self.delete_a_key("repeating", every_s=600)
         self.call(204, "POST", RULES + "/all", DENY_ALL)
         self.connect().publish("$delayed/900;id=empty/orders/1/close", "", 1)
-        for name, text in (("usage_mistake/session_taken", '"taken"'),
-                           ("usage_mistake/session_resumed", '"renewed"'),
-                           ("usage_mistake/qos0_unlimited", '"$queue/passed"'),
+        for name, text in (("usage_mistake/qos0_unlimited", '"$queue/passed"'),
                            ("usage_mistake/short_timeout", '"worker"'),
                            ("usage_mistake/schedules_cancelled", '"key:repeating"'),
                            ("usage_mistake/qos2_loop", '"looping"'),
@@ -182,10 +162,6 @@ class AlarmTest(MistakeCase):
                            ("messages_dropped", "messages.delayed.empty"),
                            ("access_unenforced/user_database", "user_database true")):
             self.assertIn(text, await_alarm(self.node, name))
-        time.sleep(1)  # a node notes one mistake of a kind in a second
-        self.return_as_another_user("discarded", True)
-        wait_until(lambda: '"discarded"' in alarms(self.node)["usage_mistake/session_taken"], 60,
-                   "the alarm names the discarded session")
 
 
 @tier.deep_only

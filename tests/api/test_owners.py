@@ -116,7 +116,7 @@ class SessionOwnerTest(TwoUsersCase):
 
     def test_the_option_can_be_set_for_the_cluster(self):
         self.resume("a", self.name)
-        self.refused("must be any or user", "PUT", "/configs", {"session_owner": "all"})
+        self.refused("must be any, user or checked", "PUT", "/configs", {"session_owner": "all"})
         self.call(200, "PUT", "/configs", {"session_owner": "any"})
         self.wait_for(lambda: self.resume("b", self.name).connack.reason == 0, "any user")
         self.call(200, "POST", "/configs_reset/session_owner")

@@ -174,6 +174,14 @@ class Results(Basics):
     def test_without_retained_messages_the_job_is_not_completed(self):
         self.check_limit("retain_available false", "retain_available")
 
+    def test_a_denied_result_is_an_error(self):
+        acl = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "acl")
+        acl.write_text("topic readwrite #\ntopic deny secret\n")
+        self.start(f"acl_file {acl}")
+        answer = self.client.answer("result", "secret")
+        self.assert_error(answer, "RefusedError", "secret")
+        self.assertEqual(answer["code"], 0x87)
+
     def test_a_refused_subscription_is_an_error(self):
         self.start("max_subscriptions 1")
         waiting = self.client.send("result", self.result, wait="1h")

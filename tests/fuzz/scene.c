@@ -484,6 +484,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_REVOKE:
         out->revoke = (struct command_revoke){
             .api = bit(c, 0),
+            .purges = !bit(c, 0) && bit(c, 2),
             .owner = publish_of(c).username,
             .setting = bytes_str(bit(c, 1) ? "account" : "")};
         break;

@@ -158,6 +158,7 @@ struct mq_owner {
     uint64_t node, incarnation, conn;
     uint32_t expiry_s;
     uint64_t will; /* message, 0: none */
+    bool checked;  /* its OPEN had name_checked */
 };
 
 /* A client id at the log position that the reference has reached. */
@@ -170,6 +171,7 @@ struct mq_place {
     uint64_t will_due_ms;
     uint64_t will;
     bool named;               /* see struct mq_conn; of the last owner */
+    bool checked;             /* see struct mq_owner; likewise */
     uint32_t inbound;         /* QoS 2 ids, bits */
     uint8_t granted[MQ_SUBS]; /* QoS + 1, 0: not subscribed */
 };

@@ -246,6 +246,9 @@ static void operate_delayed(struct mq_node *n, struct rand *random)
         c = (struct command){.type = COMMAND_REVOKE,
                              .revoke = {.api = rand_below(random, 3) == 0,
                                         .setting = bytes_str("account")}};
+        c.revoke.purges =
+            !c.revoke.api && d->id % 2 == 0 &&
+            machine_level(replica_machine(n->replica)) >= LOGIN_PURGE_LEVEL;
     }
     mq_submit(n, &c);
 }

@@ -6,6 +6,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/model/clock.h"
 #include "tests/support/silent_events.h"
@@ -138,6 +139,7 @@ static void given(struct mq_step *st, struct mq_place *p,
     }
     p->owner = *owner;
     p->named = c->named;
+    p->checked = owner->checked;
     p->attached = ++st->log->attached;
     p->attached_ms = st->date;
     mq_presence_expect(st->shared, (struct mq_event){.client = c->client,
@@ -345,7 +347,16 @@ static bool is_foreign(const struct mq_step *st, const struct command_open *o,
     const struct mq_place *p = &st->log->places[c->client];
     bool foreign = o->same_user && proposer_live(st) && is_in_use(st, p) &&
                    p->named != c->named;
+    if (o->respects_owner && proposer_live(st) && is_in_use(st, p) &&
+        p->checked && !o->name_checked) {
+        /* The reference does not know whether an offline session is empty. */
+        foreign |= is_live(st->log, &p->owner) ||
+                   is_live(st->log, &p->pending) ||
+                   r->reason == REASON_NOT_AUTHORIZED;
+    }
     if (foreign != (r->reason == REASON_NOT_AUTHORIZED) ||
+        ((o->respects_owner || o->name_checked) &&
+         machine_level(st->log->machine) < CHECKED_SESSIONS_LEVEL) ||
         (o->same_user && machine_level(st->log->machine) < 3)) {
         sim_fail("OPEN of %s for the same user at %llu has reason 0x%02x",
                  mq_roles[c->client].id, (ull)st->index, r->reason);
@@ -374,6 +385,7 @@ static void do_open(struct mq_step *st, const struct command_open *o,
         .incarnation = st->incarnation,
         .conn = o->conn,
         .expiry_s = o->expiry_s,
+        .checked = o->name_checked,
         .will = o->will.present ? number_in(o->will.payload) : 0};
     if (refused) {
         check_refusal(st, o, p);

@@ -27,8 +27,13 @@ static bool decides(void *ctx, unsigned listener, enum session_action action)
     return false;
 }
 
-static const struct session_access access = {.authenticate = authenticate,
-                                             .decides = decides};
+static enum session_names names(void *ctx, unsigned listener)
+{
+    return SESSION_NAMES_CHECKED;
+}
+
+static const struct session_access access = {
+    .authenticate = authenticate, .decides = decides, .names = names};
 
 static const struct session_listener listener = {
     .anonymous = true,
@@ -423,7 +428,9 @@ void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number)
         .hold = on_hold,
         .resume = on_resume,
     };
-    h->limits.session_owner_user = sim_node_id(n->node) != 3; /* not all have */
+    static const enum session_owner owners[] = {
+        SESSION_OWNER_ANY, SESSION_OWNER_USER, SESSION_OWNER_CHECKED};
+    h->limits.session_owner = owners[sim_node_id(n->node) % 3];
     h->router = router_create(number, 0);
     outbox_pool_init(&h->pool, 1 << 16);
     rand_seed(&h->rand, rand_u64(&sim_current->random));

@@ -92,13 +92,14 @@ class LookupTest(unittest.TestCase):
                          {("true", 1), ("retry", 0)})
         self.assertEqual(look_up(reader, "large"), ("true", [large]))
 
-    def test_a_denied_value_looks_like_none(self):
+    def test_a_denied_topic_is_refused(self):
         rules = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "acl")
         rules.write_text("topic write secret\ntopic readwrite open\n")
         self.start(1, f"acl_file {rules}")
-        for topic, expected in ("secret", ("false", [])), ("open", ("true", [b"1"])):
+        for topic in "secret", "open":
             self.retain(topic, "1")
-            self.assertEqual(look_up(self.client(), topic), expected)
+        self.assertEqual(self.client().subscribe("secret", 1, properties=LOOKUP), [0x87])
+        self.assertEqual(look_up(self.client(), "open"), ("true", [b"1"]))
 
     def test_every_node_has_a_value_that_was_just_acknowledged(self):
         """Also a node that was frozen meanwhile, and reads the SUBSCRIBE before the log."""

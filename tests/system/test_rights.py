@@ -349,14 +349,15 @@ class RightsTest(unittest.TestCase):
 
     def test_a_group_that_keeps_messages_passes_them_to_who_may_have_them(self):
         """One member may read, those on the other nodes may not."""
-        self.rights.set(may_read=False)
         for qos in (1, 2):
+            self.rights.set()
             topic = self.topic("kept%d" % qos)
             w = self.client("watcher", 2, expiry=60, clean=False)
             others = [self.client("reader", 0, expiry=60, clean=False),
                       self.client("reader", 1)]
             for c in (w, *others):
                 self.assertEqual(c.subscribe("$share/kept/" + topic, qos), [qos])
+            self.rights.set(may_read=False)
             p = self.client("watcher", 0)
             for i in range(30):
                 p.publish(topic, str(i), qos)
@@ -369,11 +370,12 @@ class RightsTest(unittest.TestCase):
             w.disconnect()
 
     def group_once(self, share, node):
-        self.rights.set(may_read=False)
+        self.rights.set()
         topic = self.topic("g%d%d" % (node, len(share)))
         prefix = share % node if "%s" in share else share
         without = self.client("reader", node)
-        without.subscribe([prefix + topic, "own/marker"], 1)
+        self.assertEqual(without.subscribe([prefix + topic, "own/marker"], 1), [1, 1])
+        self.rights.set(may_read=False)
         able = self.client("watcher", 2)
         able.subscribe([prefix + topic, "own/marker"], 1)
         p = self.client("watcher", 0)

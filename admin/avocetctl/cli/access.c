@@ -70,8 +70,14 @@ const struct ctl_command commands_access[] = {
     {
         .name = "logins remove",
         .arguments = "NAME",
+        .options = OPTION(DISCARD),
         .run = logins_remove,
-        .summary = "Remove an MQTT user and disconnect its clients",
+        .summary = "Remove an MQTT user with its rules and sessions",
+        .details =
+            "Its clients are disconnected. If messages wait in its sessions, "
+            "the command needs --discard, and they are lost. Time-outs that "
+            "fire once still do. If another source of logins is configured, "
+            "the rules and sessions are kept and listed.",
         .examples = "avocetctl logins remove alice",
     },
     {

@@ -42,9 +42,17 @@ function userDialog(user, refresh) {
   });
 }
 
-const removeUser = (user, refresh) => confirm(
-  t("users.delete"), t("logins.delete.ask", {name: user.user_id}), t("delete"),
-  () => attempt(() => api.remove(userPath(user)), t("users.deleted")).then(refresh));
+function removeUser(user, refresh) {
+  const discard = check(t("logins.delete.discard"), {});
+  const path = () => `${userPath(user)}?purge=true&discard=${discard.querySelector("input").checked}`;
+  dialog({
+    title: t("users.delete"),
+    body: [h("p", {}, t("logins.delete.ask", {name: user.user_id})), discard],
+    action: t("delete"),
+    kind: "danger",
+    submit: () => attempt(() => api.remove(path()), t("users.deleted")).then((well) => well && refresh()),
+  });
+}
 
 const usersLike = (text) => ({
   key: (user) => user.user_id,

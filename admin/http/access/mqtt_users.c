@@ -2,6 +2,7 @@
 #include "admin/http/access/authenticator.h"
 #include "admin/http/access/database.h"
 #include "admin/http/access/handlers.h"
+#include "admin/http/access/login_purge.h"
 #include "admin/http/auth/accounts.h"
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
@@ -233,7 +234,12 @@ static void delete_read(struct request *q, struct job *j)
 
 static void delete_turn(struct request *q)
 {
-    database_read(q, DATABASE_USERS, request_parameter(q, 1), delete_read);
+    const struct bytes user = request_parameter(q, 1);
+    if (bytes_equal_str(query_get(&q->query, "purge"), "true")) {
+        login_purge(q, user);
+    } else {
+        database_read(q, DATABASE_USERS, user, delete_read);
+    }
 }
 
 void api_mqtt_users_delete(struct request *q)

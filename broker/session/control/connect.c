@@ -401,7 +401,7 @@ static struct command open_command(const struct session *s)
                  .version = s->version,
                  .keep_alive = s->keep_alive,
                  .port = s->port,
-                 .username = session_username(s),
+                 .username = session_claimed_name(s),
                  .peer = bytes_str(s->address),
                  .listener = bytes_str(s->listener_name)},
     };
@@ -418,6 +418,7 @@ static void post_open(struct session *s, const struct packet_connect *p,
     bool may_inherit = owner_prepare_open(s, &c.open);
     post_command(s->host, s->conn, &c,
                  (struct exchange_command){.guest = s->stayed,
+                                           .own_bridge = s->own_bridge,
                                            .may_inherit = may_inherit});
 }
 
@@ -428,7 +429,8 @@ void connect_open_again(struct session *s)
     struct command c = open_command(s);
     (void)owner_prepare_open(s, &c.open); /* it keeps no session it finds */
     post_command(s->host, s->conn, &c,
-                 (struct exchange_command){.again = true});
+                 (struct exchange_command){.again = true,
+                                           .own_bridge = s->own_bridge});
     (void)hold_session(s, HOLD_OPEN, TAKEN_HOLD);
 }
 
@@ -500,6 +502,7 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     if (!within_takeover_rate(s)) {
         return connect_refuse(s, p->version, REASON_CONNECTION_RATE_EXCEEDED);
     }
+    owner_assess_name(s);
     s->connecting->authorizing = true;
     enum session_decision login = revocation_admit(s, p->clean_start);
     if (login != SESSION_ALLOW) {
@@ -559,7 +562,7 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
 static bool within_guesses(const struct session *s, bool failed)
 {
     const struct session_host *h = s->host;
-    struct guess guess = {s->address, session_username(s), failed};
+    struct guess guess = {s->address, session_claimed_name(s), failed};
     if ((s->extra != NULL && s->extra->proved != NULL) ||
         guesses_admit(h->guesses, &h->limits.guesses, &guess, h->now_ms)) {
         return true;

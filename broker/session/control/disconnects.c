@@ -74,7 +74,7 @@ struct disconnect session_record_end(const struct session *s,
                            .listener = bytes_str(s->listener_name),
                            .message = bytes_str(message_of(s, reason))};
     if (s->client_id_len > 0) {
-        d.username = secret_name_hide(session_username(s));
+        d.username = secret_name_hide(session_claimed_name(s));
         struct bytes id = session_client_id(s);
         record(s->host, s->opened ? id : secret_name_hide(id), &d);
     }

@@ -5,19 +5,52 @@
 #include "broker/session/control/stream.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/host_state.h"
+#include "broker/session/core/memory.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 
 #include <assert.h>
 
+static enum session_names names_of(const struct session *s)
+{
+    const struct session_access *a = &s->host->access;
+    return a->names != NULL ? a->names(a->ctx, s->listener)
+                            : SESSION_NAMES_LABELS;
+}
+
+void owner_assess_name(struct session *s)
+{
+    if (session_username(s).len == 0) {
+        return;
+    }
+    bool proved = s->extra != NULL &&
+                  (s->extra->proved != NULL || s->extra->auth != NULL);
+    s->name_checked = proved || names_of(s) == SESSION_NAMES_CHECKED;
+    s->name_ignored = !proved && names_of(s) == SESSION_NAMES_IGNORED;
+    if (s->name_ignored) {
+        session_extra(s)->cause =
+            "the name is unchecked, and its rules also serve a listener that "
+            "checks names; to keep it, give this listener its own rules with "
+            "per_listener_settings";
+        audit_connect(s, AUDIT_NAME_IGNORED, REASON_SUCCESS);
+        s->extra->cause = NULL;
+    }
+}
+
 bool owner_prepare_open(const struct session *s, struct command_open *open)
 {
     const struct session_access *a = &s->host->access;
+    open->name_checked = s->name_checked;
     /* No client can lock a bridge out by taking its client id first. */
     if (s->own_bridge) {
         return false;
     }
-    open->same_user = s->host->limits.session_owner_user;
+    enum session_owner owner = s->host->limits.session_owner;
+    open->same_user = owner == SESSION_OWNER_USER;
+    /* Where the last check of names has been switched off, no user could prove
+     * that a session is its own. */
+    open->respects_owner =
+        owner != SESSION_OWNER_ANY && names_of(s) != SESSION_NAMES_LABELS;
     return !open->clean_start && a->trusts_subscriptions != NULL &&
            a->trusts_subscriptions(a->ctx, s->listener);
 }
@@ -29,12 +62,15 @@ static void refuse(struct session *s, uint8_t reason, const char *cause)
     session_end(s, reason);
 }
 
-void owner_refuse(struct session *s)
+void owner_refuse(struct session *s, const char *cause)
 {
     if (s->state != SESSION_CLOSING) {
         counter_add(COUNTER_CLIENT_REFUSED_SESSION_OWNER, 1);
         refuse(s, REASON_NOT_AUTHORIZED,
-               "the client identifier has a session of another user");
+               cause != NULL
+                   ? memory_keep_cause(s, cause)
+                   : "the client identifier has a session of another user; if "
+                     "clients change their user names, set session_owner any");
     }
 }
 
@@ -60,7 +96,8 @@ static void authorize_rest(struct session *s)
     while (command_filter_next(&rest, &stored)) {
         enum session_decision decision = authorize(s, &stored);
         if (decision == SESSION_DENY) {
-            owner_refuse(s);
+            owner_refuse(s, "the client identifier has a session of another "
+                            "user, with a subscription that is denied");
         }
         if (decision != SESSION_ALLOW) {
             return;

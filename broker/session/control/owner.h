@@ -1,6 +1,6 @@
 /* A CONNECT with the client id of another user's session.
  *
- * With `session_owner user` it is refused. Without that option it may resume
+ * The option session_owner says whether it is refused. Otherwise it may resume
  * the session, and each delivery is authorized for the new user. A source that
  * is not asked on delivery must first allow each of the session's subscriptions
  * for that user. All this precedes OPEN's effects, so a refusal leaves the
@@ -12,7 +12,9 @@
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
-/* Sets `open->same_user`, and returns exchange_command.may_inherit. */
+/* Call when the login is accepted. Sets name_checked and name_ignored. */
+void owner_assess_name(struct session *s);
+/* Sets the flags for the owner, and returns exchange_command.may_inherit. */
 bool owner_prepare_open(const struct session *s, struct command_open *open);
 /* Takes an EXCHANGE_INHERIT, and authorizes its subscriptions. */
 void owner_take_inherit(struct session_host *h, struct exchange_command *x);
@@ -20,7 +22,8 @@ void owner_take_inherit(struct session_host *h, struct exchange_command *x);
 bool owner_is_inheriting(const struct session *s);
 /* That result has come; `reason` is the exchange_access's. */
 void owner_resume(struct session *s, uint8_t reason);
-/* Ends the connection with 0x87, because the session is another user's. */
-void owner_refuse(struct session *s);
+/* Ends the connection with 0x87, because the session is another user's.
+ * `cause` is copied; NULL: the usual one. */
+void owner_refuse(struct session *s, const char *cause);
 
 #endif

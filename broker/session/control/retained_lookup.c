@@ -32,6 +32,14 @@ const char *retained_lookup_refusal(struct bytes filter, uint32_t count)
                  "and does not start with $";
 }
 
+bool retained_lookup_is_denied(struct session *s, struct bytes topic)
+{
+    const struct session_request r = {
+        .action = SESSION_ACTION_DELIVER, .topic = topic, .retain = true};
+    return rights_decided(s, SESSION_ACTION_DELIVER) &&
+           rights_ask(s, &r, false) != SESSION_ALLOW;
+}
+
 /* Half of the buffer is left to live messages. */
 static bool has_room(const struct session *s)
 {
@@ -56,7 +64,8 @@ const char *retained_lookup_send(struct session *s,
     publication_of(&p, s->host, x->retained);
     if (!group_rights_may_have(s, &p, 0, true, 0)) {
         rights_count_denied();
-        return "false";
+        /* A permission that has just ended refuses the next attempt. */
+        return retained_lookup_is_denied(s, p.topic) ? "retry" : "false";
     }
     if (!has_room(s)) {
         return "retry";

@@ -17,10 +17,12 @@
 bool retained_lookup_is_wanted(struct bytes properties);
 /* Why this filter, one of `count` in its packet, cannot be read; or NULL. */
 const char *retained_lookup_refusal(struct bytes filter, uint32_t count);
+/* Would no message of this topic, with its mount point, reach the client? */
+bool retained_lookup_is_denied(struct session *s, struct bytes topic);
 /* Call directly before the SUBACK. Returns the value of its user property
  * retained-sent, or NULL if the filter is refused:
  *   "true"   the message has been written
- *   "false"  there is none, or the client may not receive it
+ *   "false"  there is none, or a plugin's hook withholds it
  *   "retry"  the client's output buffer has no room; it must subscribe again
  *   "too-large"  the message exceeds the client's Maximum Packet Size */
 const char *retained_lookup_send(struct session *s,

@@ -10,10 +10,12 @@
 #define FUTURE_MAX_MS 60000U
 
 static enum session_decision ask(struct session *s, struct bytes filter,
-                                 uint8_t qos)
+                                 uint8_t qos, bool shared)
 {
-    const struct session_request request = {
-        .action = SESSION_ACTION_SUBSCRIBE, .topic = filter, .qos = qos};
+    const struct session_request request = {.action = SESSION_ACTION_SUBSCRIBE,
+                                            .topic = filter,
+                                            .qos = qos,
+                                            .shared = shared};
     return rights_ask(s, &request, true);
 }
 
@@ -63,9 +65,11 @@ stream_authorize(struct session *s, const struct topic_filter *t, uint8_t qos)
     struct buf text = {0};
     struct bytes filters[2];
     bool is_known = stream_filters_to_authorize(s, t, &text, filters);
-    enum session_decision decision = ask(s, filters[0], qos);
+    bool shared = t->group.len > 0;
+    enum session_decision decision =
+        ask(s, filters[0], qos, shared && !stream_is_named_by(t->filter));
     if (decision == SESSION_ALLOW && filters[1].len > 0) {
-        decision = ask(s, filters[1], qos);
+        decision = ask(s, filters[1], qos, shared);
     }
     buf_close(&text);
     /* A stream that this worker does not know may be created at any moment. */

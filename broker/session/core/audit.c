@@ -31,6 +31,7 @@ static const char *const event_names[AUDIT_EVENTS] = {
     [AUDIT_SUBSCRIBE_DENIED] = "subscribe denied",
     [AUDIT_SCHEDULE_REFUSED] = "delayed message refused",
     [AUDIT_STEP_REFUSED] = "step refused",
+    [AUDIT_NAME_IGNORED] = "user name ignored",
 };
 
 const char *audit_address(const struct session *s, char out[AUDIT_ADDRESS_SIZE])
@@ -80,7 +81,7 @@ void audit_connect(const struct session *s, enum audit_event event,
     struct bytes user = bytes_str("");
     if (s->identity != NULL) { /* CONNECT may be refused before it is set */
         id = secret_name_hide(session_client_id(s));
-        user = secret_name_hide(session_username(s));
+        user = secret_name_hide(session_claimed_name(s));
     }
     char address[AUDIT_ADDRESS_SIZE];
     log_notice("client",
@@ -106,7 +107,7 @@ void audit_refused(const struct session *s, enum audit_event event,
         return;
     }
     struct bytes id = session_client_id(s);
-    struct bytes user = session_username(s);
+    struct bytes user = session_claimed_name(s);
     char address[AUDIT_ADDRESS_SIZE];
     log_notice("client",
                "%s address=%s listener=%s code=0x%02x reason=\"%s\" "

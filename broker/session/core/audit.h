@@ -27,6 +27,7 @@ enum audit_event {
     AUDIT_SUBSCRIBE_DENIED,  /* "subscribe denied" */
     AUDIT_SCHEDULE_REFUSED,  /* "delayed message refused" */
     AUDIT_STEP_REFUSED,      /* "step refused" */
+    AUDIT_NAME_IGNORED,      /* "user name ignored" */
     AUDIT_EVENTS,
 };
 

@@ -32,6 +32,19 @@ bool group_rights_bar(const struct session *s, const struct topic_filter *f,
            (name.len != f->full.len && a->bars(a->ctx, &who, f->full, qos));
 }
 
+bool group_rights_need_tenant(const struct session *s,
+                              const struct topic_filter *f, uint8_t qos)
+{
+    const struct session_access *a = &s->host->access;
+    if (f->group.len == 0 || s->own_bridge ||
+        !rights_decided(s, SESSION_ACTION_SUBSCRIBE)) {
+        return false;
+    }
+    const struct session_identity who = session_who(s);
+    return a->invites == NULL ||
+           !a->invites(a->ctx, &who, group_name_of(f), qos);
+}
+
 static struct barred_groups *find_barred(const struct session *s)
 {
     struct buf names = {0};
@@ -53,6 +66,24 @@ static struct barred_groups *find_barred(const struct session *s)
     return barred;
 }
 
+/* It has joined before the group got its tenant, or has lost its exemption. */
+static bool is_intruder(const struct session *s, const struct router_group *g)
+{
+    struct topic_filter f;
+    if (g == NULL || g->foreign.count == 0 ||
+        u64map_get(&g->foreign, s->id) == NULL ||
+        topic_filter_parse(&f, buf_bytes(&g->full)) != 0) {
+        return false;
+    }
+    const struct router *r = s->host->router;
+    uint32_t number = router_find(r, &s->subscriptions, f.full);
+    uint8_t qos = 1; /* it may have spelled the name otherwise */
+    if (number != ROUTER_NONE) {
+        qos = router_subscription(r, &s->subscriptions, number, NULL)->qos;
+    }
+    return group_rights_need_tenant(s, &f, qos);
+}
+
 bool group_rights_deny(struct session *s, uint64_t group)
 {
     if (!rights_decided(s, SESSION_ACTION_SUBSCRIBE)) {
@@ -64,11 +95,14 @@ bool group_rights_deny(struct session *s, uint64_t group)
         mem_free(x->barred);
         x->barred = find_barred(s);
     }
+    const struct router_group *g = router_group(s->host->router, group);
+    if (is_intruder(s, g)) {
+        return true;
+    }
     if (x->barred->size == 0) {
         return false;
     }
     /* A group that this worker does not know may be a barred one. */
-    const struct router_group *g = router_group(s->host->router, group);
     struct reader names =
         reader_of(bytes_of(x->barred->names, x->barred->size));
     while (g != NULL && reader_left(&names) > 0) {

@@ -12,7 +12,12 @@
 bool group_rights_bar(const struct session *s, const struct topic_filter *f,
                       uint8_t qos);
 
-/* Is one of the session's subscriptions a barred one of this group? */
+/* Is it a shared subscription that only a member of the group's tenant may
+ * make, if the group has one? See broker/state/model/queue_access.h. */
+bool group_rights_need_tenant(const struct session *s,
+                              const struct topic_filter *f, uint8_t qos);
+
+/* Is the session barred from this group, by a rule or by the group's tenant? */
 bool group_rights_deny(struct session *s, uint64_t group);
 /* Call it when a shared subscription or the grant has changed. */
 void group_rights_forget(struct session *s);

@@ -18,6 +18,12 @@ bool machine_is_full(const struct machine *m, struct bytes client_id);
  * belongs to the first user who connects. */
 bool machine_has_other_user(const struct machine *m,
                             const struct command_open *o, uint64_t now_ms);
+/* Is this OPEN refused for the session's owner? With `same_user`, that is
+ * machine_has_other_user(). With `respects_owner`, a session whose last user
+ * name was checked admits only that name, checked again, unless the session is
+ * offline and has neither subscriptions nor messages. */
+bool machine_forbids_open(const struct machine *m, const struct command_open *o,
+                          uint64_t now_ms);
 /* The delayed message that a PUBLISH with these names would replace. Reads
  * delayed_id, client_id, username and listener. False if there is none. */
 bool machine_find_delayed(const struct machine *m,

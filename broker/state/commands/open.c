@@ -8,11 +8,11 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "base/report/mistake.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/presence.h"
 #include "broker/state/routing/reports.h"
@@ -282,13 +282,18 @@ bool machine_is_full(const struct machine *m, struct bytes client_id)
     return sessions_full(m, true) && session_by_name(m, client_id) == NULL;
 }
 
+static bool has_connection(const struct machine *m, const struct session *s)
+{
+    const struct pending_open *p = s->pending;
+    return session_online(m, s) ||
+           (p != NULL && machine_is_live(m, p->node, p->incarnation));
+}
+
 /* False for a session that has ended and only waits for its removal. */
 static bool is_in_use(const struct machine *m, const struct session *s,
                       uint64_t now_ms)
 {
-    const struct pending_open *p = s->pending;
-    if (session_online(m, s) ||
-        (p != NULL && machine_is_live(m, p->node, p->incarnation))) {
+    if (has_connection(m, s)) {
         return true;
     }
     return s->durable != NULL && s->expiry_s != 0 &&
@@ -306,6 +311,33 @@ bool machine_has_other_user(const struct machine *m,
     struct bytes user = session_text(s, SESSION_USERNAME);
     bool imported_without_user = user.len == 0 && s->connected_ms == 0;
     return !imported_without_user && !bytes_equal(user, o->username);
+}
+
+/* Would its user lose nothing if another one took this durable session? */
+static bool is_empty(const struct session *s)
+{
+    const struct durable *d = s->durable;
+    return d->subscription_count == 0 && list_empty(&s->memberships) &&
+           d->queue.inflight == 0 && queue_waiting(&d->queue) == 0 &&
+           held_count(&d->queue) == 0 && d->received_count == 0 &&
+           s->will == NULL;
+}
+
+bool machine_forbids_open(const struct machine *m, const struct command_open *o,
+                          uint64_t now_ms)
+{
+    if (o->same_user && machine_level(m) >= OWNERS_LEVEL &&
+        machine_has_other_user(m, o, now_ms)) {
+        return true;
+    }
+    const struct session *s =
+        o->respects_owner ? session_by_name(m, o->client_id) : NULL;
+    if (s == NULL || !s->name_checked || !is_in_use(m, s, now_ms)) {
+        return false;
+    }
+    bool is_owner = o->name_checked &&
+                    bytes_equal(session_text(s, SESSION_USERNAME), o->username);
+    return !is_owner && (has_connection(m, s) || !is_empty(s));
 }
 
 /* Would this OPEN publish a will that its proposer did not know of? */
@@ -355,25 +387,9 @@ static void tell_lost(struct machine *m, const struct session *s,
     m->opt.events->client_lost(m->opt.ctx, &lost);
 }
 
-/* A client that resumes an offline session may be the same device with a new
- * token as its user name, and then nothing is lost. */
-static void report_other_user(struct machine *m, const struct session *s,
-                              const struct command_open *o)
-{
-    if (s != NULL && s->durable != NULL && m->opt.events->mistake != NULL &&
-        s->durable->queue.inflight + queue_waiting(&s->durable->queue) > 0 &&
-        machine_has_other_user(m, o, m->at.stamp_ms)) {
-        bool taken = session_online(m, s) || is_fresh(m, s, o);
-        m->opt.events->mistake(
-            m->opt.ctx, taken ? MISTAKE_SESSION_TAKEN : MISTAKE_SESSION_RESUMED,
-            o->client_id);
-    }
-}
-
 static void session_open(struct machine *m, struct session *s,
                          const struct opening *o)
 {
-    report_other_user(m, s, o->open);
     if (s != NULL && session_online(m, s)) {
         session_claim(m, s, o);
         return;
@@ -418,8 +434,7 @@ void machine_do_open(struct machine *m, const struct command_open *c,
         open_refuse(m, &o, REASON_QUOTA_EXCEEDED, result);
         return;
     }
-    if (c->same_user && machine_level(m) >= OWNERS_LEVEL &&
-        machine_has_other_user(m, c, m->at.stamp_ms)) {
+    if (machine_forbids_open(m, c, m->at.stamp_ms)) {
         open_refuse(m, &o, REASON_NOT_AUTHORIZED, result);
         return;
     }

@@ -4,6 +4,7 @@
 
 #include "broker/mqtt/levels.h"
 #include "broker/state/commands/fire.h"
+#include "broker/state/commands/revoke.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/routing/holds.h"
@@ -64,6 +65,7 @@ static bool add_message(struct draft *d, const struct delayed_view *v)
         if (!machine_judge_ask(d->judge, &late, &right.allowed)) {
             return false;
         }
+        right.allowed = right.allowed || revoke_exempts(d->m, v);
         command_right_put(&d->rights, &right);
     }
     if (machine_level(d->m) >= UNMATCHED_TIMERS_LEVEL) {

@@ -10,6 +10,10 @@
  *   messages are refused. The account's connections close a moment after the
  *   deletion, and their last messages follow it in the log.
  *
+ * With `purges`, the MQTT user's rules are about to be deleted. Another setting
+ * then exempts its pending messages from the authorization at their due time.
+ * A later purge removes that setting once the name has no message left.
+ *
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_COMMANDS_REVOKE_H
 #define BROKER_STATE_COMMANDS_REVOKE_H
@@ -23,6 +27,8 @@
 bool revoke_covers(const struct machine *m, const struct delayed_view *v);
 /* Does this new message repeat, and was its owner deleted a moment ago? */
 bool revoke_bars(const struct machine *m, const struct delayed_view *v);
+/* Does this stored message fire once, and is it from before a purge? */
+bool revoke_exempts(const struct machine *m, const struct delayed_view *v);
 /* For the leader: appends commands for one slice of the remaining messages, and
  * for tombstones that have ended by this cluster time. It may visit every
  * tombstone. False if there is nothing to do. */

@@ -11,6 +11,7 @@
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/queue_access.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/streams_private.h"
 
@@ -154,6 +155,7 @@ static uint8_t join(struct machine *m, struct session *s,
     if (!options.row.volatile_row) {
         note_consumers(m, gm->group, user_of(s, request));
         handover_note_member(gm, user_of(s, request));
+        queue_access_note_member(m, gm->group, user_of(s, request).name);
     }
     machine_recharge(m, s);
     if (list_empty(&gm->session_link)) {

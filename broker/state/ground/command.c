@@ -202,7 +202,7 @@ static void open_put(struct buf *out, const struct command_open *o)
     buf_add_uvarint(out, o->receive_max);
     buf_add_uvarint(out, o->queue_max);
     buf_add_uvarint(out, o->queue_bytes_max);
-    buf_add_u8(out, o->version);
+    command_version_encode(out, o);
     buf_add_uvarint(out, o->keep_alive);
     buf_add_uvarint(out, o->port);
     buf_add_blob(out, o->username);
@@ -240,7 +240,7 @@ static void open_take(struct reader *r, struct command_open *o)
     o->receive_max = take_u32(r);
     o->queue_max = take_u32(r);
     o->queue_bytes_max = reader_uvarint(r);
-    o->version = reader_u8(r);
+    command_version_decode(r, o);
     o->keep_alive = take_u16(r);
     o->port = take_u16(r);
     o->username = reader_blob(r);
@@ -653,20 +653,6 @@ static void setting_take(struct reader *r, struct command_setting *c)
 {
     c->name = reader_blob(r);
     c->value = reader_blob(r);
-}
-
-static void revoke_put(struct buf *out, const struct command_revoke *c)
-{
-    buf_add_u8(out, c->api);
-    buf_add_blob(out, c->owner);
-    buf_add_blob(out, c->setting);
-}
-
-static void revoke_take(struct reader *r, struct command_revoke *c)
-{
-    c->api = take_flags(r, 1) != 0;
-    c->owner = reader_blob(r);
-    c->setting = reader_blob(r);
 }
 
 static void pass_put(struct buf *out, const struct command_pass *c)

@@ -96,6 +96,9 @@ struct command_open {
     /* Refuse it with 0x87 if the client id has a session of another user; needs
      * machine level 3. */
     bool same_user;
+    /* These two need CHECKED_SESSIONS_LEVEL; see machine_forbids_open(). */
+    bool name_checked;   /* a source of logins has checked `username` */
+    bool respects_owner; /* refuse it at another user's checked session */
     /* The user database did not check this login, so the will has no
      * superuser's permissions. Needs machine level 3. */
     bool external_login;
@@ -327,6 +330,7 @@ struct command_revoke {
     bool api; /* with `owner`: a struct delayed_owner */
     struct bytes owner;
     struct bytes setting; /* the account; empty: the leader continues */
+    bool purges; /* its rules are deleted too; needs LOGIN_PURGE_LEVEL */
 };
 /* Groups are named, `$share/NAME/FILTER` or `$queue/FILTER`: on a cluster of
  * one the log, when it is read again, may give a group another id. */

@@ -102,6 +102,43 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     r->failed |= flags == 0 || flags != flags_of(p);
 }
 
+enum { RESPECTS_OWNER = 1U << 4, NAME_CHECKED = 1U << 5 };
+
+void command_version_encode(struct buf *out, const struct command_open *o)
+{
+    buf_add_u8(out, (uint8_t)(o->version |
+                              (o->respects_owner ? RESPECTS_OWNER : 0U) |
+                              (o->name_checked ? NAME_CHECKED : 0U)));
+}
+
+void command_version_decode(struct reader *r, struct command_open *o)
+{
+    unsigned byte = reader_u8(r);
+    o->respects_owner = (byte & RESPECTS_OWNER) != 0;
+    o->name_checked = (byte & NAME_CHECKED) != 0;
+    o->version = (uint8_t)(byte & ~(unsigned)(RESPECTS_OWNER | NAME_CHECKED));
+}
+
+enum { REVOKE_API = 1U << 0, REVOKE_PURGES = 1U << 1 };
+
+void command_revoke_encode(struct buf *out, const struct command_revoke *c)
+{
+    buf_add_u8(out, (uint8_t)((c->api ? REVOKE_API : 0U) |
+                              (c->purges ? REVOKE_PURGES : 0U)));
+    buf_add_blob(out, c->owner);
+    buf_add_blob(out, c->setting);
+}
+
+void command_revoke_decode(struct reader *r, struct command_revoke *c)
+{
+    unsigned flags = reader_u8(r);
+    c->api = flags == REVOKE_API;
+    c->purges = flags == REVOKE_PURGES;
+    c->owner = reader_blob(r);
+    c->setting = reader_blob(r);
+    r->failed |= flags > REVOKE_PURGES;
+}
+
 void command_section_encode(struct buf *out, uint8_t tag, struct bytes list)
 {
     if (list.len > 0) {

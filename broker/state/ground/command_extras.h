@@ -10,6 +10,14 @@
 void command_extras_encode(struct buf *out, const struct command_publish *p);
 void command_extras_decode(struct reader *r, struct command_publish *p);
 
+/* OPEN's flags are full, so two more share the byte of the MQTT version. */
+void command_version_encode(struct buf *out, const struct command_open *o);
+void command_version_decode(struct reader *r, struct command_open *o);
+
+/* All of REVOKE. */
+void command_revoke_encode(struct buf *out, const struct command_revoke *c);
+void command_revoke_decode(struct reader *r, struct command_revoke *c);
+
 /* The end of PASS. */
 void command_sent_to_encode(struct buf *out, const struct command_pass *c);
 void command_sent_to_decode(struct reader *r, struct command_pass *c);

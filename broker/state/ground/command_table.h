@@ -45,7 +45,8 @@
     X(SINK, sink, 2, command_sink_encode, command_sink_decode,                 \
       machine_do_sink)                                                         \
     X(FANOUT, fanout_max, 3, slice_put, slice_take, machine_do_fanout)         \
-    X(REVOKE, revoke, 3, revoke_put, revoke_take, machine_do_revoke)           \
+    X(REVOKE, revoke, 3, command_revoke_encode, command_revoke_decode,         \
+      machine_do_revoke)                                                       \
     X(JOBS, jobs, 3, command_jobs_encode, command_jobs_decode,                 \
       machine_do_jobs)                                                         \
     X(SHELVE_BLOCKED, shelve_blocked, 3, command_shelve_blocked_encode,        \

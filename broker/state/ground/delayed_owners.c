@@ -95,6 +95,12 @@ void delayed_owners_remove(struct delayed_owners *all,
     }
 }
 
+bool delayed_owners_has(const struct delayed_owners *all,
+                        struct delayed_owner owner)
+{
+    return find(all, owner) != NULL;
+}
+
 uint64_t delayed_owners_first_repeating(const struct delayed_owners *all,
                                         struct delayed_owner owner)
 {

@@ -50,6 +50,8 @@ void delayed_owners_remove(struct delayed_owners *all,
                            struct delayed_owner owner, uint64_t id,
                            bool repeats);
 
+bool delayed_owners_has(const struct delayed_owners *all,
+                        struct delayed_owner owner);
 /* The lowest id among the owner's repeating messages; 0 if it has none. */
 uint64_t delayed_owners_first_repeating(const struct delayed_owners *all,
                                         struct delayed_owner owner);

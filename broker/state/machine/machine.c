@@ -10,6 +10,7 @@
 #include "broker/state/machine/progress.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
+#include "broker/state/model/queue_access.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
@@ -132,6 +133,7 @@ static void enter(struct machine *m, const struct machine_at *at)
         lanes_enable(m->lanes, at->stamp_ms);
     }
     rows_touch(m->rows, &m->row);
+    uint32_t before = m->level;
     m->level = at->level;
     settings_review_quotas(m);
     tenants_review(m);
@@ -141,6 +143,9 @@ static void enter(struct machine *m, const struct machine_at *at)
     groups_set_level(m->groups, m->level);
     if (m->level >= RENUMBER_LEVEL) {
         review_sessions(m);
+    }
+    if (before < TENANT_QUEUES_LEVEL && m->level >= TENANT_QUEUES_LEVEL) {
+        queue_access_begin(m);
     }
 }
 

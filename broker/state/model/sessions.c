@@ -19,6 +19,8 @@
 #define VERSION_ANNOUNCED 0x80u
 /* Likewise, from feature level 4 on. */
 #define VERSION_LOST_STREAM 0x40U
+/* Likewise, from CHECKED_SESSIONS_LEVEL on. */
+#define VERSION_NAME_CHECKED 0x20U
 
 void sessions_init(struct sessions *ss)
 {
@@ -204,6 +206,8 @@ void session_set(struct machine *m, struct session *s,
     texts_set(s, texts);
     s->clean_start = o->clean_start;
     s->external_login = o->external_login && machine_level(m) >= OWNERS_LEVEL;
+    s->name_checked =
+        o->name_checked && machine_level(m) >= CHECKED_SESSIONS_LEVEL;
     s->expiry_s = o->expiry_s;
     uint32_t window = o->receive_max < 1 ? 1 : o->receive_max;
     s->receive_max = window > UINT16_MAX ? UINT16_MAX : window;
@@ -563,7 +567,8 @@ void session_row_encode(void *ctx, const struct row *row, struct buf *out)
     const struct session *s = container_of(row, const struct session, row);
     buf_add_u8(out, (uint8_t)row_flags(s));
     buf_add_u8(out, s->version | (s->announced ? VERSION_ANNOUNCED : 0) |
-                        (s->lost_stream ? VERSION_LOST_STREAM : 0));
+                        (s->lost_stream ? VERSION_LOST_STREAM : 0) |
+                        (s->name_checked ? VERSION_NAME_CHECKED : 0));
     for (unsigned i = 0; i < SESSION_TEXTS; i++) {
         buf_add_blob(out, session_text(s, (enum session_text)i));
     }
@@ -759,7 +764,9 @@ int session_load(struct machine *m, uint64_t id, struct bytes value)
     s->version = reader_u8(&r);
     s->announced = (s->version & VERSION_ANNOUNCED) != 0;
     s->lost_stream = (s->version & VERSION_LOST_STREAM) != 0;
-    s->version &= (uint8_t)~(VERSION_ANNOUNCED | VERSION_LOST_STREAM);
+    s->name_checked = (s->version & VERSION_NAME_CHECKED) != 0;
+    s->version &= (uint8_t)~(VERSION_ANNOUNCED | VERSION_LOST_STREAM |
+                             VERSION_NAME_CHECKED);
     texts_take(&r, s);
     numbers_take(&r, s);
     if ((flags & SESSION_ATTACHED) != 0) {

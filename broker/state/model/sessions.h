@@ -86,6 +86,7 @@ struct session {
     bool ended;      /* only its rows are left, freed in slices */
     bool subscribes; /* a volatile one, whose SUBSCRIBE goes to the log */
     bool external_login; /* see struct command_open */
+    bool name_checked;   /* likewise */
     bool excused; /* from CLOSED until session_detach(): see command_closed */
     bool gives_up_jobs; /* likewise: no claim may keep them */
     bool announced; /* no sink missed this connection's connected event */

@@ -20,4 +20,11 @@ static inline void vary_tenants(struct fixture *f, uint64_t turn)
     buf_close(&value);
 }
 
+/* Makes the anonymous consumers of all groups foreign. */
+static inline void give_groups_to_a_tenant(struct fixture *f)
+{
+    vary_tenants(f, 1);
+    (void)fixture_setting(f, SHARE_SETTING, "tenant=t");
+}
+
 #endif

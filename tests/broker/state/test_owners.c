@@ -96,6 +96,48 @@ Test(owners, an_imported_session_without_a_user_goes_to_the_first)
     assert_refused("b");
 }
 
+static uint8_t open_checked(const char *user, bool checked)
+{
+    struct command c = open_command(&(struct open_options){
+        .conn = f->at.index, .client = "c", .expiry_s = 60});
+    c.open.username = bytes_str(user);
+    c.open.name_checked = checked;
+    c.open.respects_owner = true;
+    return fixture_apply(f, 1, &c).reason;
+}
+
+static void subscribe_and_close(void)
+{
+    const struct machine_session s = session_of(f, "c");
+    (void)SUBSCRIBE(f, .node = 1, .conn = s.conn, .session = s.id,
+                    .filter = "t", .qos = 1);
+    close_session();
+}
+
+Test(owners, a_stored_session_binds_at_its_next_checked_login)
+{
+    f->at.level = CHECKED_SESSIONS_LEVEL;
+    cr_assert_eq(open_checked("a", false), 0);
+    subscribe_and_close();
+    cr_assert_eq(open_checked("b", true), 0);
+    close_session();
+    fixture_reload(f, 0);
+    cr_assert_eq(open_checked("a", true), REASON_NOT_AUTHORIZED);
+    cr_assert_eq(open_checked("b", false), REASON_NOT_AUTHORIZED);
+    cr_assert_eq(session_of(f, "c").version, 5);
+    f->at.stamp_ms += 60000;
+    cr_assert_eq(open_checked("a", true), 0, "it has expired");
+}
+
+Test(owners, an_empty_session_is_free_only_while_it_is_offline)
+{
+    f->at.level = CHECKED_SESSIONS_LEVEL;
+    cr_assert_eq(open_checked("a", true), 0);
+    cr_assert_eq(open_checked("b", true), REASON_NOT_AUTHORIZED);
+    close_session();
+    cr_assert_eq(open_checked("b", true), 0);
+}
+
 /* ---- delayed messages */
 
 static uint8_t repeat(const char *user)
@@ -266,4 +308,47 @@ Test(owners, the_largest_owners_are_listed_in_order)
         cr_assert(bytes_equal_str(top[1].owner.name, "e") && top[1].count == 3);
         cr_assert(bytes_equal_str(top[2].owner.name, "a") && top[2].count == 2);
     }
+}
+
+static void purge_user(const char *user)
+{
+    const struct command c = {.type = COMMAND_REVOKE,
+                              .revoke = {.owner = bytes_str(user),
+                                         .setting = bytes_str("account"),
+                                         .purges = true}};
+    (void)fixture_apply(f, 1, &c);
+}
+
+static uint64_t schedule_once(const char *user)
+{
+    return PUBLISH(f, .topic = "t", .payload = "x", .username = user,
+                   .delayed = true, .delay_ms = 1000)
+        .id;
+}
+
+static bool is_exempt(uint64_t id)
+{
+    struct delayed_view v;
+    cr_assert(delayed_get(machine_delayed(f->m[0]), id, &v));
+    return revoke_exempts(f->m[0], &v);
+}
+
+Test(owners, a_purge_exempts_only_the_earlier_time_outs_of_its_user)
+{
+    f->at.level = LOGIN_PURGE_LEVEL;
+    uint64_t before = schedule_once("a");
+    uint64_t other = schedule_once("b");
+    delete_user("b");
+    purge_user("a");
+    fixture_reload(f, 0);
+    uint64_t after = schedule_once("a");
+    purge_user("c");
+    cr_assert(is_exempt(before));
+    cr_assert_not(is_exempt(other));
+    cr_assert_not(is_exempt(after));
+
+    f->at.stamp_ms += 2000;
+    fixture_fire(f, f->at.stamp_ms);
+    purge_user("c");
+    cr_assert_eq(machine_setting(f->m[0], bytes_str("purged_login/a")).len, 0);
 }

@@ -49,6 +49,10 @@ static void do_open(void)
         o.open.same_user = below(2) == 0;
         o.open.username = below(8) == 0 ? bytes_str("other") : o.open.username;
     }
+    if (w->f->at.level >= CHECKED_SESSIONS_LEVEL) {
+        o.open.name_checked = o.open.username.len > 0 && below(4) != 0;
+        o.open.respects_owner = below(4) != 0;
+    }
     struct machine_judge judge = {.allow = allow, .left = 1};
     struct buf list = {0};
     machine_judge_open(w->f->m[0], below(2) == 0 ? &judge : NULL, &o.open,
@@ -345,7 +349,9 @@ static void do_kick(void)
     if (w->f->at.level >= 3 && below(4) == 0) {
         const struct command revoke = {
             .type = COMMAND_REVOKE,
-            .revoke.setting = bytes_str(below(3) == 0 ? "account" : "")};
+            .revoke.setting = bytes_str(below(3) == 0 ? "account" : ""),
+            .revoke.purges =
+                w->f->at.level >= LOGIN_PURGE_LEVEL && below(2) == 0};
         put(1 + below(2), &revoke);
     }
 }
@@ -659,6 +665,7 @@ static void run(uint64_t seed, size_t steps, size_t again)
         }
         if (seed >= LEVEL_10_SEED && i == 900) {
             flush();
+            give_groups_to_a_tenant(w->f);
             w->f->at.level = SHARED_QUEUES_LEVEL;
         }
         if (w->f->at.level >= 4 && i % 200 == 0) {

@@ -313,3 +313,66 @@ Test(rules, a_decision_among_a_thousand_lines_is_a_matter_of_microseconds)
     rules_destroy(r);
     buf_close(&text);
 }
+
+/* ---- shared subscriptions */
+
+Test(rules, a_filter_is_readable_if_one_of_its_topics_is)
+{
+    static const struct {
+        const char *file, *filter;
+        bool readable;
+    } cases[] = {
+        {"user u\ntopic write #", "a", false},
+        {"user u\ntopic read a/b", "a/+", true},
+        {"user u\ntopic read a/b", "#", true},
+        {"user u\ntopic read a/b", "a/+/c", false},
+        {"user u\ntopic read a", "a/#", true},
+        {"user u\ntopic read a/#", "a", true},
+        {"user u\ntopic read a/+/c", "+/b/#", true},
+        {"user u\ntopic read a//", "a/+/+", true},
+        {"user u\ntopic read #", "$SYS/#", false},
+        {"user u\ntopic read #", "#", true},
+        {"user u\ntopic read #\ntopic deny a/#", "a/+", false},
+        {"user u\ntopic read #\ntopic deny a/b", "a/+", true},
+        {"user u\ntopic read #\ntopic deny a\ntopic deny a/+", "a/#", true},
+        {"user u\ntopic read #\ntopic deny a\ntopic deny a/+/#", "a/#", false},
+        {"user u\ntopic read a/b\ntopic deny +/b", "a/#", false},
+        {"user u\ntopic read a\npattern deny a", "a", true},
+        {"user other\ntopic read #", "a", false},
+        {"pattern read d/%u/%c/#", "d/+/c/x", true},
+        {"pattern read d/%u/#", "d/other/#", false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct rules *r = make(cases[i].file);
+        cr_expect_eq(rules_allow_some(r, bytes_str("c"), bytes_str("u"),
+                                      bytes_str(cases[i].filter)),
+                     cases[i].readable, "case %zu", i);
+        rules_destroy(r);
+    }
+}
+
+Test(rules, a_line_with_a_prefix_denies_or_names_a_group)
+{
+    static const struct {
+        const char *file;
+        bool denies, names;
+    } cases[] = {
+        {"user u\ntopic deny #", false, false},
+        {"user u\ntopic deny $queue/#", true, false},
+        {"user u\ntopic deny $share/$queue/u/+", true, false},
+        {"user u\ntopic read $queue/#", false, false},
+        {"user u\ntopic write $queue/u/a", false, false},
+        {"user u\ntopic read $queue/u/a\npattern deny $queue/#", false, true},
+        {"user u\ntopic read $queue/u/a\ntopic deny $queue/#", true, false},
+        {"pattern read $queue/%u/#", false, true},
+    };
+    const struct bytes group = bytes_str("$queue/u/a");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct rules *r = make(cases[i].file);
+        cr_expect_eq(rules_deny(r, bytes_str("c"), bytes_str("u"), group),
+                     cases[i].denies, "case %zu", i);
+        cr_expect_eq(rules_name_group(r, bytes_str("c"), bytes_str("u"), group),
+                     cases[i].names, "case %zu", i);
+        rules_destroy(r);
+    }
+}

@@ -11,22 +11,8 @@
 
 static const struct {
     const char *name, *subject, *summary, *remedy;
-    const char *command; /* ends the remedy; may be NULL */
-    bool is_notice;      /* it may well be intended */
+    bool is_notice; /* it may well be intended */
 } kinds[MISTAKE_KINDS] = {
-    [MISTAKE_SESSION_TAKEN] =
-        {"session_taken", "client id",
-         "had waiting messages when another user connected with it, so the "
-         "first user has lost them",
-         .remedy = "unless your devices change their user names, refuse such "
-                   "connections with",
-         .command = "avocetctl config set session_owner=user"},
-    [MISTAKE_SESSION_RESUMED] =
-        {"session_resumed", "client id",
-         "had waiting messages when another user resumed its session",
-         .remedy = "unless your devices change their user names, set "
-                   "session_owner to user",
-         .is_notice = true},
     [MISTAKE_SHORT_TIMEOUT] = {"short_timeout", "consumer",
                                "had a job time out behind a longer job of "
                                "another group, and may run it several times",
@@ -84,7 +70,6 @@ static const struct {
                    "timeout_s, or give such topics a sink of their own"},
 };
 
-/* A session that has changed its user concerns two tenants. */
 static const enum alarm_object objects[MISTAKE_KINDS] = {
     [MISTAKE_SHORT_TIMEOUT] = OBJECT_CLIENT,
     [MISTAKE_BLOCKED_HANDLER] = OBJECT_CLIENT,
@@ -110,9 +95,6 @@ void mistakes_check(struct findings *out)
         finding_set_object(f, objects[kind],
                            bytes_of(found.subject, found.subject_len));
         finding_advise(f, "%s", kinds[kind].remedy);
-        if (kinds[kind].command != NULL) {
-            finding_command(f, "%s", kinds[kind].command);
-        }
     }
 }
 
