@@ -147,7 +147,7 @@ void stream_draft_refuse(struct request *q, struct bytes name,
                       "max_queue_disk",
                       units_format_size(available_bytes, size));
         return;
-    case STREAM_NEEDS_LEVEL: /* the handler has checked it */
+    case STREAM_NEEDS_LEVEL: /* no node serves at such a level */
     case STREAM_ACCEPTED:
         break;
     }

@@ -78,8 +78,7 @@ struct head_size backlog_group_room(const struct machine *m,
         head.count -= g->supplied;
         head.bytes -= g->supplied_bytes;
     }
-    if (machine_level(m) >= SIDE_LANES_LEVEL &&
-        backlog_group_is_starved(m, g) && head.count < size.count &&
+    if (backlog_group_is_starved(m, g) && head.count < size.count &&
         head.bytes < size.bytes) {
         return (struct head_size){size.count - head.count,
                                   size.bytes - head.bytes};
@@ -420,7 +419,6 @@ static bool is_not_due(struct building *b, const struct lane_item *item)
     struct lane *lane = b->lane;
     struct lane_job job;
     if (b->run.action != REFILL_HEAD || lane->kind != LANE_SIDE ||
-        (lane->side->has_key && machine_level(b->m) < GROUP_KEYS_LEVEL) ||
         !lane_job_decode(&job, lane, item->record.note)) {
         return false;
     }
@@ -540,9 +538,7 @@ static void begin_run(struct building *b, const struct machine *m,
     b->met_live = false;
     b->evicts = false;
     b->evicted =
-        lane->kind == LANE_STREAM && machine_level(m) >= STREAM_EVICTION_LEVEL
-            ? stream_lane_evicted_bytes(m, lane)
-            : 0;
+        lane->kind == LANE_STREAM ? stream_lane_evicted_bytes(m, lane) : 0;
     b->flood = letter_flood_of(m, lane);
     b->with_values = true;
     b->bytes_left = range->max_bytes;

@@ -57,12 +57,11 @@ bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms)
     struct group *g = groups_get(m->groups, lane->owner);
     /* Key lanes can be many, so the first of each queue speaks for them. */
     const struct lane_side *side = lane->side;
-    if (side != NULL && side->has_key && machine_level(m) >= GROUP_KEYS_LEVEL &&
+    if (side != NULL && side->has_key &&
         (side->queue == NULL || lane_queue_next(side->queue, NULL) != lane)) {
         return false;
     }
-    if (machine_level(m) < SIDE_LANES_LEVEL ||
-        !backlog_group_is_crowded(m, g)) {
+    if (!backlog_group_is_crowded(m, g)) {
         return false;
     }
     lane_trim_at(lane, now_ms + RESCAN_MS); /* the look may come to nothing */
@@ -76,10 +75,8 @@ bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out)
     if (g == NULL || !backlog_group_is_crowded(m, g)) {
         return false;
     }
-    bool found = admission_may_shelve(m, g) &&
-                 (machine_level(m) >= GROUP_KEYS_LEVEL
-                      ? set_aside_propose(m, g, now_ms, out)
-                      : shelve_blocked_propose(m, g, now_ms, out));
+    bool found =
+        admission_may_shelve(m, g) && set_aside_propose(m, g, now_ms, out);
     if (!found) {
         g->side_scan_ms = now_ms + RESCAN_MS;
     }
@@ -97,15 +94,13 @@ static struct group_entry *job_ahead(const struct machine *m,
     if (e == NULL || e->member != NULL) {
         return NULL;
     }
-    if (e->key != NULL && machine_level(m) >= GROUP_KEYS_LEVEL) {
+    if (e->key != NULL) {
         /* A retry lane must not wait for one blocked key. */
         bool passes =
             !lane->side->has_key && backlog_group_is_starved(m, e->group);
         return passes ? NULL : e;
     }
-    /* A new back-off holds up only the jobs of its own key. */
-    bool waits = !e->deferred || e->assigned_ms <= now_ms + SIDE_LOOKAHEAD_MS ||
-                 (lane->side->has_key && e->key != NULL);
+    bool waits = !e->deferred || e->assigned_ms <= now_ms + SIDE_LOOKAHEAD_MS;
     return waits && !groups_is_unwanted(e) ? e : NULL;
 }
 
@@ -243,25 +238,23 @@ bool backlog_side_plan(const struct machine *m, struct lane *lane,
     if (plan_overflow(g, lane, range)) {
         return true;
     }
-    if (side->has_key && machine_level(m) >= GROUP_KEYS_LEVEL) {
+    if (side->has_key) {
         return plan_key_lane(m, g, lane, now_ms, range);
     }
-    if (!side->has_key && !side_lane_is_due(lane, side->front_due_ms, now_ms)) {
+    if (!side_lane_is_due(lane, side->front_due_ms, now_ms)) {
         lane_trim_at(lane, side->front_due_ms);
         return false;
     }
     if (job_ahead(m, lane, now_ms) != NULL || backlog_group_is_overfull(m, g)) {
         return false;
     }
-    struct head_size room =
-        backlog_side_share(m, g, side_lane_count(g, side->has_key));
-    if (!side->has_key && !side->draining) {
+    struct head_size room = backlog_side_share(m, g, side_lane_count(g, false));
+    if (!side->draining) {
         room.count = min_u64(room.count, PROBE_RECORDS);
         room.bytes = min_u64(room.bytes, PROBE_BYTES);
     }
-    bool fits = lane->count < room.count && lane->bytes < room.bytes;
     range->span = (uint32_t)min_u64(range->span, room.count);
     range->max_bytes = room.bytes;
-    range->purpose = fits && side->has_key ? REFILL_CATCH_UP : REFILL_HEAD;
+    range->purpose = REFILL_HEAD;
     return true;
 }

@@ -23,9 +23,6 @@ void backlog_side_notice_reader(struct machine *m, const struct group *g,
 /* Appends a command that moves jobs of the group that was noted. False if there
  * is none, or none of its jobs can move. */
 bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out);
-/* Its part below level 4, in shelve_blocked.c. */
-bool shelve_blocked_propose(const struct machine *m, const struct group *g,
-                            uint64_t now_ms, struct buf *out);
 /* Sets the size and purpose of a range that covers this side lane. False if
  * none of its jobs is needed in the head now. */
 bool backlog_side_plan(const struct machine *m, struct lane *lane,

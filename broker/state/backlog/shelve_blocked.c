@@ -9,8 +9,6 @@
 
 /* A retry that is due this soon stays in the head. */
 #define SHELVE_MARGIN_MS (UINT64_C(2) * SIDE_LOOKAHEAD_MS)
-/* A key is hot if it has this part of the head's jobs or bytes. */
-#define HOT_KEY_DIVISOR (UINT64_C(2) * SIDE_KEY_LANES_MAX)
 
 /* ---- choosing the jobs */
 
@@ -54,24 +52,6 @@ static struct group_entry *next_of_key(const struct machine *m,
     return load->count > keep.count || bytes >= keep.bytes ? e : NULL;
 }
 
-/* The hot key with the most waiting bytes. False if there is none. */
-static bool find_hot_key(const struct machine *m, const struct group *g,
-                         uint64_t *key)
-{
-    uint64_t most = 0;
-    size_t cursor = 0;
-    struct key_load load;
-    while (groups_key_load_next(g, &cursor, &load)) {
-        bool hot = load.count * HOT_KEY_DIVISOR >= group_head_count(g) ||
-                   load.bytes * HOT_KEY_DIVISOR >= g->waiting_bytes;
-        if (hot && load.bytes > most && next_of_key(m, g, &load) != NULL) {
-            most = load.bytes;
-            *key = load.key;
-        }
-    }
-    return most > 0;
-}
-
 /* ---- SHELVE_BLOCKED */
 
 static struct group_entry *next_blocked(const struct machine *m,
@@ -113,21 +93,4 @@ void machine_do_shelve_blocked(struct machine *m,
         result->id++;
     }
     group_wake_lanes(g);
-}
-
-bool shelve_blocked_propose(const struct machine *m, const struct group *g,
-                            uint64_t now_ms, struct buf *out)
-{
-    struct command c = {.type = COMMAND_SHELVE_BLOCKED};
-    struct lane *lane = NULL;
-    if (g->keys != NULL ? !find_hot_key(m, g, &c.shelve_blocked.key)
-                        : next_retry(g, now_ms, &lane) == NULL) {
-        return false;
-    }
-    struct buf name = {0};
-    groups_full(&name, g);
-    c.shelve_blocked.group = buf_bytes(&name);
-    command_encode(out, &c);
-    buf_close(&name);
-    return true;
 }

@@ -101,12 +101,13 @@ struct search {
 
 /* Notes the blockers that are in this group and have or can get a lane. */
 static void read_blockers(const struct machine *m, const struct group *g,
-                          struct bytes list, size_t max, struct search *s)
+                          struct bytes list, struct search *s)
 {
     struct reader r = reader_of(list);
     unsigned lanes = side_lane_count(g, true);
-    for (size_t n = 0; n < max && s->key_count < SIDE_SINK_LANES_MAX &&
-                       !r.failed && reader_left(&r) > 0;
+    for (size_t n = 0;
+         n < SIDE_SINK_LANES_MAX && s->key_count < SIDE_SINK_LANES_MAX &&
+         !r.failed && reader_left(&r) > 0;
          n++) {
         const struct group_entry *e = find_entry(m, reader_uvarint(&r));
         if (e == NULL || e->group != g) {
@@ -166,7 +167,7 @@ static void hold_followers(struct machine *m, struct bytes list,
         return;
     }
     struct search *s = mem_zalloc(1, sizeof *s);
-    read_blockers(m, g, list, SIDE_SINK_LANES_MAX, s);
+    read_blockers(m, g, list, s);
     sink_entries(g, 0, note_follower, s);
     if (s->found > 0) {
         lanes_next_epoch(m->lanes);
@@ -206,9 +207,7 @@ struct sink_hold_limit sink_hold_limit(const struct machine *m,
 {
     struct head_size size = backlog_group_base_size(m, g);
     return (struct sink_hold_limit){
-        .may_move =
-            machine_level(m) >= SIDE_LANES_LEVEL && admission_may_shelve(m, g),
-        .moves_keys = machine_level(m) >= GROUP_KEYS_LEVEL,
+        .may_move = admission_may_shelve(m, g),
         .has_key_lanes = side_lane_count(g, true) > 0,
         .count = (uint32_t)(size.count / HELD_DIVISOR),
         .bytes = (uint32_t)(size.bytes / HELD_DIVISOR)};
@@ -222,15 +221,4 @@ void sink_hold_note(struct group *g, uint64_t count, uint64_t bytes)
     }
     g->sink_held = count;
     g->sink_held_bytes = bytes;
-}
-
-void sink_hold_select(const struct machine *m, const struct group *g,
-                      struct bytes blockers, struct buf *out)
-{
-    struct search *s = mem_zalloc(1, sizeof *s);
-    read_blockers(m, g, blockers, SIZE_MAX, s);
-    for (size_t i = 0; i < s->key_count; i++) {
-        buf_add_uvarint(out, s->keys[i].last);
-    }
-    search_destroy(s);
 }

@@ -33,8 +33,7 @@ struct sink_retry sink_retry_decode(struct reader *list);
 
 /* What a sink does with the messages that it cannot write now. */
 struct sink_hold_limit {
-    bool may_move;      /* false: below level 3, or the disk is full */
-    bool moves_keys;    /* from level 4 on, blockers move too */
+    bool may_move;      /* false: the disk is full */
     bool has_key_lanes; /* they wait until their blockers leave the head */
     /* So many stay in memory, with so many bytes of message_size(). */
     uint32_t count, bytes;
@@ -43,8 +42,5 @@ struct sink_hold_limit sink_hold_limit(const struct machine *m,
                                        const struct group *g);
 /* Tells REFILL how much of the head those messages take. */
 void sink_hold_note(struct group *g, uint64_t count, uint64_t bytes);
-/* Appends those of the blockers whose keys have a lane or can get one. */
-void sink_hold_select(const struct machine *m, const struct group *g,
-                      struct bytes blockers, struct buf *out);
 
 #endif

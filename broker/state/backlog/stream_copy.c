@@ -188,13 +188,11 @@ struct copying {
     struct buf records;
     struct buf json, note, value; /* scratch */
     uint32_t position;            /* after the last record or hole */
-    bool reports_holes, reports_unusable;
-    bool is_malformed;
 };
 
 static void add_holes(struct copying *c, uint32_t end)
 {
-    for (; c->reports_holes && c->position != end; c->position++) {
+    for (; c->position != end; c->position++) {
         buf_add_blob(&c->records, (struct bytes){0});
     }
 }
@@ -202,10 +200,6 @@ static void add_holes(struct copying *c, uint32_t end)
 /* Its checksum was right, so every replica has the same record. */
 static bool add_unusable(struct copying *c, const struct lane_item *item)
 {
-    if (!c->reports_unusable) {
-        c->is_malformed = true;
-        return false;
-    }
     add_holes(c, item->receipt.position);
     buf_add_blob(&c->records, bytes_str(UNUSABLE_RECORD));
     c->position++;
@@ -289,7 +283,7 @@ static int propose_records(struct copying *c, const struct lane_read *read,
         put_copy(copies, c->reader, c->reader->stream.at.next + covered,
                  buf_bytes(&c->records));
     }
-    return c->is_malformed ? ERR_CORRUPT : rc;
+    return rc;
 }
 
 /* NULL if the range is no reader's, or that has moved since it was planned. */
@@ -308,9 +302,7 @@ static struct group *reader_of_range(const struct machine *m,
 int stream_copy_propose(struct machine *m, const struct lane_read *read,
                         size_t used, struct buf *copies)
 {
-    struct copying c = {.reports_holes = machine_level(m) >= STREAM_GAPS_LEVEL,
-                        .reports_unusable =
-                            machine_level(m) >= REFILL_ISOLATION_LEVEL};
+    struct copying c = {0};
     bool all_moved = true;
     bool any_moved = false;
     int rc = 0;
@@ -365,8 +357,7 @@ void stream_copy_mark(const struct machine *m, const struct lane_read *read,
                       struct buf *copies)
 {
     const struct lane *lane = lanes_get(m->lanes, range->lane);
-    if (lane->kind != LANE_STREAM || count == 0 ||
-        machine_level(m) < STREAM_GAPS_LEVEL) {
+    if (lane->kind != LANE_STREAM || count == 0) {
         return;
     }
     const struct group *g = groups_get(m->groups, lane->owner);

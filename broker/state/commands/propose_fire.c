@@ -25,10 +25,7 @@ static bool all_must_wait(const struct machine *m)
     if (machine_clock_holds_timers(&m->clock)) {
         return true;
     }
-    return machine_level(m) >= TENANT_LEVEL
-               ? holds_fanouts_are_crowded(m) && !quota_is_shared(m->quotas)
-               : backlog_fanouts_are_full(m, FANOUT_OF_DELAYED) ||
-                     backlog_disk_is_full(m);
+    return holds_fanouts_are_crowded(m) && !quota_is_shared(m->quotas);
 }
 
 uint64_t machine_next_fire(struct machine *m)
@@ -68,9 +65,7 @@ static bool add_message(struct draft *d, const struct delayed_view *v)
         right.allowed = right.allowed || revoke_exempts(d->m, v);
         command_right_put(&d->rights, &right);
     }
-    if (machine_level(d->m) >= UNMATCHED_TIMERS_LEVEL) {
-        machine_note_wanted(d->m, v->id, v->message.topic, &d->wanted);
-    }
+    machine_note_wanted(d->m, v->id, v->message.topic, &d->wanted);
     d->count++;
     d->bytes += machine_fire_cost(v);
     return true;

@@ -231,9 +231,6 @@ static bool propose_one(void *ctx, struct bytes name, struct bytes value)
 bool revoke_propose(const struct machine *m, uint64_t now_ms, struct buf *out)
 {
     struct proposing p = {.m = m, .now_ms = now_ms, .out = out};
-    if (machine_level(m) < REVOKE_LEVEL) {
-        return false;
-    }
     machine_settings_list(m, bytes_str(PREFIX "a"), propose_one, &p);
     if (p.count == 0) {
         machine_settings_list(m, bytes_str(PREFIX "m"), propose_one, &p);

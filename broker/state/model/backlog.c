@@ -71,8 +71,7 @@ static bool memory_is_ample(const struct machine *m)
 
 bool backlog_wants_shelving(const struct machine *m)
 {
-    return machine_level(m) >= LANES_LEVEL &&
-           memory_used(m) > backlog_memory_max(m) / 8 * 5;
+    return memory_used(m) > backlog_memory_max(m) / 8 * 5;
 }
 
 uint64_t backlog_fanouts_max(const struct machine *m, enum fanout_source source)

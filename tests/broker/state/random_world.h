@@ -14,11 +14,11 @@
 #define CONNS          400u
 #define SEQS           4096u
 #define LEVEL_2_SEED   10000u   /* from this seed on; with lanes */
-#define LEVEL_3_SEED   20000u   /* from this seed on; rises in the middle */
-#define LEVEL_4_SEED   30000u   /* the same; durable_queues goes on and off */
+#define LEVEL_3_SEED   20000u   /* from this seed on; with streams */
+#define LEVEL_4_SEED   30000u   /* further seeds */
 #define FULL_DISK_SEED 90000u   /* the same; the disk is often full */
-#define LEVEL_9_SEED   900000U  /* the same, at level 9 */
-#define LEVEL_10_SEED  1000000U /* the same, and later at level 10 */
+#define LEVEL_9_SEED   900000U  /* further seeds */
+#define LEVEL_10_SEED  1000000U /* rises to level 10 in the middle */
 #define KNOWN          512u     /* sessions; the oldest are over */
 #define JOBS_KNOWN     16u      /* the latest assignments and notices */
 

@@ -544,7 +544,8 @@ Test(backlog, a_written_count_limit_includes_the_lane)
     cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_QUEUE_FULL), 1);
 }
 
-Test(backlog, a_session_stored_at_level_1_loses_the_old_default_limit)
+Test(backlog, a_session_stored_at_level_1_loses_the_old_default_limit,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(LANES_LEVEL);
     fixture_close(f);

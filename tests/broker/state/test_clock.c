@@ -186,15 +186,3 @@ Test(clock, an_adjustment_neither_displaces_nor_prolongs_a_step_back)
     cr_assert_eq(machine_clock_last_steps(c, 3, end_ms), 0);
     cr_assert_eq(machine_clock_setback(c, end_ms), 0);
 }
-
-Test(clock, an_older_level_stores_only_the_last_step)
-{
-    ONLY_BELOW(CLOCK_STEPS_LEVEL);
-    const struct machine_clock *c = after_a_split_step();
-    cr_assert_eq(machine_clock_last_steps(c, 1, f->at.stamp_ms), -7 * HOUR_MS);
-    cr_assert_eq(machine_clock_last_steps(c, 2, f->at.stamp_ms), 0);
-    struct buf value = {0};
-    machine_clock_encode(&value, &(struct machine_clock){.last_steps_ms = {1}});
-    cr_assert_eq(value.len, 50, "the size that version 0.4.0 writes");
-    buf_close(&value);
-}

@@ -96,7 +96,7 @@ Test(disk_bound, bulky_messages_stop_at_their_share_of_pages)
     expect_share_in_pages(1340, 4000000);
 }
 
-Test(disk_bound, the_scale_needs_level_3_and_has_a_range)
+Test(disk_bound, the_scale_needs_level_3_and_has_a_range, RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(DISK_REPORTS_LEVEL);
     set_number("queue_disk_scale", 250);

@@ -156,25 +156,6 @@ static uint64_t timed_out(uint32_t expiry_s, uint64_t *a)
     return entry;
 }
 
-Test(group_queue, a_late_acknowledgement_of_a_session_ends_the_message)
-{
-    ONLY_BELOW(RETRY_LEVEL);
-    uint64_t a = 0;
-    uint64_t seq = timed_out(60, &a);
-    cr_assert_eq(session_of(f, "a").inflight, 1, "its packet id is taken");
-    publish("2");
-    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->session,
-                 session_of(f, "b").id, "a is silent");
-    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, a, seq, 1);
-    cr_assert_eq(group()->entry_count, 1);
-    cr_assert_eq(session_of(f, "a").inflight, 0);
-    /* What b says of it now is nothing to anybody. */
-    (void)fixture_ack(f, 2, COMMAND_ACK_DONE, session_of(f, "b").id, 1, 1);
-    cr_assert_eq(group()->entry_count, 1);
-    publish("3");
-    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->session, a, "a is back");
-}
-
 Test(group_queue, a_late_acknowledgement_ends_the_copy_of_the_next_member)
 {
     uint64_t a = 0;
@@ -397,24 +378,6 @@ Test(group_queue, what_a_member_has_no_right_to_goes_to_another)
     cr_assert_eq(dropped_of(f, COUNTER_SHARED_NO_MEMBER), !kept);
     cr_assert_eq(group()->counts.dead_letters, kept);
     cr_assert_eq(group()->entry_count, 0);
-}
-
-/* Another member would get it behind the next one of its key. */
-Test(group_queue, an_ordered_group_passes_nothing_refused_on)
-{
-    ONLY_BELOW(LETTERS_LEVEL);
-    (void)fixture_setting(f, "shared_group",
-                          "strategy=hash_clientid ordered=true");
-    uint64_t a = member("a", 1, 60, 1);
-    publish("secret");
-    uint64_t seq = effect_at(f, EFFECT_DELIVER, 0)->seq;
-    (void)member("b", 1, 60, 1);
-    publish("open");
-    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->session, a);
-    refuse("a", seq);
-    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0);
-    cr_assert_eq(dropped_of(f, COUNTER_SHARED_NO_MEMBER), 1);
-    cr_assert_eq(group()->entry_count, 1);
 }
 
 Test(group_queue, each_message_finds_the_member_that_may_have_it)

@@ -153,7 +153,7 @@ Test(import, limits_and_invalid_records)
     cr_assert_eq(subscription("a", "$share/g/t"), IMPORT_INVALID);
 }
 
-Test(import, a_command_below_its_feature_level_is_ignored)
+Test(import, a_command_below_its_feature_level_is_ignored, RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(IMPORT_LEVEL);
     struct buf encoded = {0};

@@ -440,15 +440,6 @@ Test(job_attempts, an_extension_restarts_the_five_minutes)
     EXPECT_JOBS(b, "1");
 }
 
-Test(job_attempts, an_extension_changes_nothing_at_level_3)
-{
-    ONLY_BELOW(JOB_REQUEST_LEVEL);
-    extend_after_unsubscribe();
-    struct member *b = join(1, 1, true);
-    pass_ms(1);
-    EXPECT_JOBS(b, "1");
-}
-
 Test(job_attempts, with_a_time_out_a_leaving_member_goes_with_its_last_job)
 {
     set_policy("ack_timeout_s=2 retry_min_s=0");

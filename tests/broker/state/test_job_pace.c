@@ -17,22 +17,6 @@ Test(job_pace, a_new_member_gets_two_jobs_and_one_reservation)
     cr_assert_eq(group_unfinished(the_group()), 9);
 }
 
-Test(job_pace, members_below_their_window_are_served_first)
-{
-    ONLY_BELOW(GROUP_KEYS_LEVEL);
-    set_policy("");
-    struct member *a = join(0, 1, false);
-    publish(2);
-    pace(a, 2, 50, false);
-    struct member *b = join(1, 1, true);
-    publish(2);
-    EXPECT_JOBS(a, "1 2");
-    EXPECT_JOBS(b, "3 4");
-    publish(4);
-    EXPECT_JOBS(a, "1 2 5 7 8");
-    EXPECT_JOBS(b, "3 4 6");
-}
-
 Test(job_pace, slow_members_below_their_window_are_served_first)
 {
     set_policy("");
@@ -151,21 +135,6 @@ Test(job_pace, prefetch_sets_the_first_window)
     cr_assert_eq(a->notices[GROUP_NOTICE_POLICY], 1);
     cr_assert_eq(a->count, 8);
     cr_assert_eq(a->held[7].ack_timeout_s, 9);
-}
-
-Test(job_pace, a_hash_strategy_keeps_twenty_jobs_at_a_stalled_member)
-{
-    ONLY_BELOW(GROUP_KEYS_LEVEL);
-    set_policy("strategy=hash_topic");
-    struct member *a = join(0, 1, false);
-    struct member *b = join(1, 1, false);
-    publish(5);
-    struct member *owner = a->count > 0 ? a : b;
-    pace(owner, 2, 3, true);
-    publish(16);
-    cr_assert_eq(owner->count, GROUP_AFFINITY_JOBS);
-    cr_assert_eq(a->count + b->count, 21);
-    cr_assert_eq(owner->notices[GROUP_NOTICE_RECALL], 0);
 }
 
 static void check_recall(bool durable, uint8_t qos)
@@ -306,18 +275,6 @@ Test(job_pace, a_claim_covers_earlier_offers_and_numbers_them_in_order)
     cr_assert(a->held[1].number > 2 && a->held[1].attempt == 1);
 }
 
-Test(job_pace, a_returned_job_does_not_overtake_a_rejected_one)
-{
-    ONLY_BELOW(STRICT_PREFETCH_LEVEL);
-    set_policy("strategy=hash_topic ordered=true on_reject=retry prefetch=1");
-    struct member *a = join(0, 1, true);
-    publish(3);
-    put_report(a, return_of(a, 1));
-    answer(a, 0, COMMAND_ACK_REJECTED);
-    EXPECT_JOBS(a, "1 2 3");
-    cr_assert(a->held[0].attempt == 2 && a->held[1].attempt == 1);
-}
-
 /* Another member's acknowledgement can come between RETURN and the failure. */
 Test(job_pace, with_prefetch_1_no_job_is_reserved_behind_one_of_its_key)
 {
@@ -336,7 +293,8 @@ Test(job_pace, with_prefetch_1_no_job_is_reserved_behind_one_of_its_key)
     EXPECT_JOBS(a, "3 2");
 }
 
-Test(job_pace, strict_order_follows_the_level_and_the_policy)
+Test(job_pace, strict_order_follows_the_level_and_the_policy,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(STRICT_PREFETCH_LEVEL);
     f->at.level = GROUP_KEYS_LEVEL;
@@ -550,19 +508,8 @@ static void rise_to_level_3(void)
 
 TestSuite(job_level, .init = open_at_level_2, .fini = world_close);
 
-Test(job_level, reports_are_ignored_below_level_3)
-{
-    ONLY_BELOW(GROUP_JOBS_LEVEL);
-    set_policy("");
-    struct member *a = join(0, 1, true);
-    publish(30);
-    cr_assert(a->count == 20 && a->held[0].member == 0);
-    uint64_t hash = machine_hash(f->m[0]);
-    pace(a, 0, 1000, false);
-    cr_assert_eq(machine_hash(f->m[0]), hash);
-}
-
-Test(job_level, the_state_machine_goes_on_timing_older_assignments)
+Test(job_level, the_state_machine_goes_on_timing_older_assignments,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("ack_timeout_s=5 max_deliveries=1");
@@ -577,7 +524,8 @@ Test(job_level, the_state_machine_goes_on_timing_older_assignments)
 }
 
 /* The worker does not count them, so it would never raise the allowance. */
-Test(job_level, a_member_with_older_assignments_keeps_their_window)
+Test(job_level, a_member_with_older_assignments_keeps_their_window,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("");
@@ -597,18 +545,7 @@ Test(job_level, a_member_with_older_assignments_keeps_their_window)
     cr_assert_eq(a->count, 3);
 }
 
-Test(job_level, a_worker_gets_no_notice_below_level_3)
-{
-    ONLY_BELOW(GROUP_JOBS_LEVEL);
-    set_policy("");
-    struct member *a = join(0, 2, false);
-    a->claims_wait = true;
-    publish_to("t/a", 1, 2);
-    set_policy("ack_timeout_s=5");
-    cr_assert_eq(a->notices[GROUP_NOTICE_POLICY], 0);
-}
-
-Test(job_level, reaching_level_3_clears_stored_refusals)
+Test(job_level, reaching_level_3_clears_stored_refusals, RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("");

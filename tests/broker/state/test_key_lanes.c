@@ -379,18 +379,6 @@ Test(key_lanes, a_key_at_its_limit_leaves_the_members_to_others)
     expect_all_to_finish();
 }
 
-Test(key_lanes, these_policies_need_level_4)
-{
-    ONLY_BELOW(GROUP_KEYS_LEVEL);
-    world_close();
-    side_world_open();
-    static const char *const policies[] = {"fair=true", "ordered=true",
-                                           "max_inflight_per_key=1"};
-    for (size_t i = 0; i < sizeof policies / sizeof *policies; i++) {
-        cr_assert(fixture_setting(f, "shared_group", policies[i]).ignored);
-    }
-}
-
 /* ---- groups without a back-off */
 
 static bool holds_a_good_job(void)

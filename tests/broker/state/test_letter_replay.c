@@ -90,16 +90,6 @@ Test(letter_replay, jobs_on_disk_count_against_the_limit)
         "declared=true max_messages=100 overflow=drop_oldest");
 }
 
-Test(letter_replay, max_bytes_is_a_limit_too)
-{
-    ONLY_BELOW(IDENTITY_LEVEL);
-    char policy[80];
-    (void)snprintf(policy, sizeof policy,
-                   "declared=true overflow=drop_newest max_bytes=%zu",
-                   100 * (sizeof(struct message) + strlen("t/a") + 8) + 5);
-    expect_partial_replay(policy);
-}
-
 /* The tag with the original id makes a replayed job larger than a new one. */
 Test(letter_replay, a_replay_stops_within_one_job_of_max_bytes)
 {

@@ -195,7 +195,8 @@ Test(machine, announces_what_there_is)
     machine_announce(f->m[0]);
     cr_assert_eq(effects_of(f, EFFECT_ROUTE), 2);
     cr_assert_eq(effects_of(f, EFFECT_GROUP), 1);
-    cr_assert_eq(effects_of(f, EFFECT_SETTING), 1 + HAS_LEVEL(FOUNDING_LEVEL));
+    cr_assert_eq(effects_of(f, EFFECT_SETTING), 1 + is_current_run(),
+                 "a new cluster records its level");
     struct machine_counts counts;
     machine_counts(f->m[0], &counts);
     cr_assert_eq(counts.routes, 2);

@@ -254,7 +254,8 @@ Test(owners, a_stored_message_remembers_an_external_login)
     cr_assert_eq(external_logins_when_due(), 2);
 }
 
-Test(owners, an_external_login_is_not_stored_below_level_3)
+Test(owners, an_external_login_is_not_stored_below_level_3,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(OWNERS_LEVEL);
     f->at.level = 2;

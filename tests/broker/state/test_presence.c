@@ -276,7 +276,8 @@ Test(presence, new_sinks_are_limited_and_must_match_an_event)
     cr_assert(set_sink("other", "$eventsx/a"));
 }
 
-Test(presence, sinks_of_level_2_keep_their_meaning_until_level_3)
+Test(presence, sinks_of_level_2_keep_their_meaning_until_level_3,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(PRESENCE_LEVEL);
     f->at.level = 2;

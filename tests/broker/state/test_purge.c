@@ -170,7 +170,7 @@ Test(purge, spares_the_letters_of_such_a_group_until_it_names_a_tenant)
 }
 
 Test(purge_after_upgrade, spares_the_letters_of_an_earlier_member,
-     .init = side_world_open, .fini = world_close)
+     .init = side_world_open, .fini = world_close, RISES_FROM_OLD_LEVEL)
 {
     visit_as("earlier", "a", NEVER, GROUP);
     f->at.level = 4;

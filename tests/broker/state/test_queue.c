@@ -324,24 +324,6 @@ Test(queue, thousands_of_expired_messages_are_dropped_in_slices)
     cr_assert_eq(session_of(f, "c").dropped, 2500);
 }
 
-Test(queue, nothing_is_handed_over_65535_beyond_the_oldest_unfinished)
-{
-    ONLY_BELOW(PACKET_ID_SKIP_LEVEL);
-    receiver(1, 65535, 0);
-    (void)send(1);
-    for (uint64_t seq = 2; seq <= 65535; seq++) {
-        (void)send(1);
-        (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, seq, 1);
-    }
-    (void)send(1);
-    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0,
-                 "65536 would have the packet id of 1");
-    cr_assert_eq(session_of(f, "c").queued, 1);
-    cr_assert_eq(fixture_work(f), 0, "and there is nothing to do about it");
-    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, 1, 1);
-    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 65536);
-}
-
 Test(queue, at_level_4_later_messages_skip_the_packet_ids_in_use)
 {
     f->at.level = 4;
@@ -391,7 +373,7 @@ Test(queue, a_backlog_skips_the_packet_ids_in_use)
     fixture_check(f);
 }
 
-Test(queue, at_level_4_a_backlog_waits_for_a_packet_id)
+Test(queue, at_level_4_a_backlog_waits_for_a_packet_id, RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(RENUMBER_LEVEL);
     consume_with_omissions(PACKET_ID_SKIP_LEVEL, 66000);

@@ -59,24 +59,6 @@ Test(queue_defaults, only_a_new_cluster_has_them)
     }
 }
 
-Test(queue_defaults, both_forms_wait_for_an_hour)
-{
-    ONLY_BELOW(QUEUE_LIFE_LEVEL);
-    visit(QUEUE);
-    visit(GROUP);
-    publish_jobs(1, 1, 1);
-    (void)publish_job(2, "t/a", 1, 500);
-    fixture_reload(f, 1);
-    pass_seconds(SHARE_DEFAULT_LINGER_S - 1);
-    cr_assert_eq(group_waiting(find(QUEUE)), 2);
-    cr_assert_eq(group_waiting(find(GROUP)), 1);
-    pass_seconds(2);
-    cr_assert_eq(groups_count(machine_groups(f->m[0])), 0);
-    cr_assert_eq(read_letters(QUEUE), 2);
-    cr_assert_eq(read_letters(GROUP), 1);
-    cr_assert_eq(jobs[2].reason, LETTER_NO_CONSUMER);
-}
-
 Test(queue_defaults, a_policy_wins_keyword_by_keyword)
 {
     (void)fixture_setting(f, "shared_group", "max_deliveries=0");

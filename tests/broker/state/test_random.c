@@ -657,12 +657,6 @@ static void run(uint64_t seed, size_t steps, size_t again)
     uint64_t frozen = 0;
     begin(seed);
     for (size_t i = 0; i < steps; i++) {
-        if (seed >= LEVEL_3_SEED && i == seed % 3 * 200 && !is_current_run()) {
-            flush();
-            w->f->at.level = seed >= LEVEL_9_SEED   ? STATE_FORMAT_10_LEVEL
-                             : seed >= LEVEL_4_SEED ? 4
-                                                    : 3;
-        }
         if (seed >= LEVEL_10_SEED && i == 900) {
             flush();
             give_groups_to_a_tenant(w->f);

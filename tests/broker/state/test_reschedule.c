@@ -201,7 +201,8 @@ Test(reschedule, an_expiry_that_counts_from_publishing_is_renewed)
     cr_assert_eq(fired_at(START_MS), 1);
 }
 
-Test(reschedule, a_schedule_from_below_level_3_keeps_its_firing)
+Test(reschedule, a_schedule_from_below_level_3_keeps_its_firing,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(OWNERS_LEVEL);
     struct request r = schedules[0];

@@ -87,7 +87,8 @@ Test(retained_gone, scattered_changes_share_their_pages)
     expect_no_garbage_in_the_end();
 }
 
-Test(retained_gone, below_level_4_rows_are_changed_in_place)
+Test(retained_gone, below_level_4_rows_are_changed_in_place,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(REMOVALS_LEVEL);
     f->at.level = 3;

@@ -230,7 +230,7 @@ Test(sessions, unsubscribe_answers_for_each_filter)
                     .filter = "$share/g/a", .qos = 1);
     cr_assert_eq(fixture_unsubscribe(f, 1, 1, s, "$share/g/a").reasons[0], 0);
     cr_assert_eq(groups_count(machine_groups(f->m[0])),
-                 HAS_LEVEL(SHARE_DEFAULTS_LEVEL), "it waits for a member");
+                 HAS_LEVEL(SHARED_QUEUES_LEVEL), "it waits for a member");
 }
 
 Test(sessions, a_plain_subscription_of_a_transient_session_is_refused)

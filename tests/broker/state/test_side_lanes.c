@@ -381,26 +381,6 @@ Test(side_lanes, a_key_lane_drains_when_the_group_is_no_longer_ordered)
     expect_acknowledged(0, 149);
 }
 
-Test(side_lanes, a_group_has_at_most_16_key_lanes)
-{
-    ONLY_BELOW(GROUP_KEYS_LEVEL);
-    set_limit("queue_head_max", "64");
-    set_policy(ORDERED " on_reject=retry retry_min_s=60 prefetch=1");
-    for (unsigned job = 0; job < 2000; job++) {
-        char topic[16];
-        (void)snprintf(topic, sizeof topic, "t/%u", job / 100);
-        publish_range(job, job, topic, 1);
-    }
-    consumers[0].answer = reject_all;
-    join(0, 1, false);
-    pass_seconds(5);
-    unsigned lanes = side_lane_count(the_group(), true);
-    cr_assert(lanes >= 4 && lanes <= SIDE_KEY_LANES_MAX, "%u", lanes);
-    consumers[0].answer = NULL;
-    pass_seconds(60);
-    expect_acknowledged(0, 1999);
-}
-
 /* ---- operations on jobs */
 
 Test(side_lanes, retry_all_ends_each_back_off_once)

@@ -33,7 +33,6 @@ static const struct scenario {
     {"retry_min_s=1 strategy=hash_topic", false, false},
     {"retry_min_s=1 fair=true max_inflight_per_key=2", false, false},
 };
-#define LEVEL_3_SCENARIOS 9U
 
 static struct run {
     uint64_t seed;
@@ -262,10 +261,6 @@ Test(side_lanes_random, every_job_is_in_exactly_one_place)
         rand_seed(&run.random, seed);
         side_world_open();
         run.key_count = below(2) == 0 ? 5 : KEYS;
-        bool starts_old =
-            seed % count < LEVEL_3_SCENARIOS && seed / count % 2 == 0;
-        unsigned upgrade_step = below(STEPS * UINT64_C(2));
-        f->at.level = starts_old ? 3 : 4;
         set_limit("queue_head_max", heads[below(4)]);
         apply_policy("");
         for (size_t i = 0; i < CONSUMERS; i++) {
@@ -273,7 +268,6 @@ Test(side_lanes_random, every_job_is_in_exactly_one_place)
             join(i, 1, false);
         }
         for (unsigned n = 0; n < STEPS; n++) {
-            f->at.level = n == upgrade_step ? 4 : f->at.level;
             step();
         }
         wind_down();

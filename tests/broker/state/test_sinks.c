@@ -180,15 +180,6 @@ Test(sinks, invalid_settings_are_ignored)
     cr_assert(set_sink("s", "t/#"), "an existing one can still change");
 }
 
-Test(sinks, level_1_has_none)
-{
-    ONLY_BELOW(SINK_LEVEL);
-    fixture_close(f);
-    f = fixture_open();
-    cr_assert_not(set_sink("s", "t/#"));
-    cr_assert_null(group_of(0));
-}
-
 /* ---- SINK_HOLD */
 
 static void open_level_3(const char *head)

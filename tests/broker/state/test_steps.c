@@ -232,15 +232,6 @@ Test(steps, a_dead_letter_is_replayed_within_the_window)
     expect_acknowledged(4000, 4000);
 }
 
-Test(below_level_3, a_step_is_ignored)
-{
-    ONLY_BELOW(STEP_LEVEL);
-    world_open();
-    cr_assert(STEP(.key = 1).ignored);
-    cr_assert(keys() == 0 && effects_of(f, EFFECT_PUBLISH) == 0);
-    world_close();
-}
-
 /* ---- refused messages */
 
 static void expect_no_effect(const char *topic)
@@ -543,33 +534,6 @@ static void shelve_retries(unsigned from, unsigned to)
     consumers[0].answer = hold_all;
 }
 
-Test(steps, a_job_in_a_side_lane_is_not_reported_as_finished)
-{
-    ONLY_BELOW(JOB_STUBS_LEVEL);
-    const struct consumer *c = &consumers[0];
-    uint64_t earlier =
-        hold_job("declared=true on_reject=retry retry_min_s=60", false);
-    expect_accepted(STEP(.job = earlier, .by = c));
-    set_limit("queue_head_max", "8");
-    shelve_retries(100, 199);
-    fixture_check(f);
-    unsigned on_disk = count_in(IN_RETRY_LANE);
-    cr_assert_gt(on_disk, 90);
-    for (unsigned n = 0; n < on_disk; n++) {
-        uint64_t job = census[job_in(IN_RETRY_LANE, n)].job_id;
-        expect_refused(STEP(.job = job, .by = c), 0x97, STEP_JOB_ON_DISK);
-        expect_refused(STEP(.job = job), 0x97, STEP_JOB_ON_DISK);
-    }
-    expect_refused(STEP(.job = earlier, .by = c), 0x80, STEP_JOB_FINISHED);
-
-    uint64_t job = census[job_in(IN_RETRY_LANE, 50)].job_id;
-    (void)operate(COMMAND_JOBS_RETRY, job);
-    settle();
-    expect_accepted(STEP(.job = job, .by = c));
-    expect_refused(STEP(.job = job, .by = c), 0x80, STEP_JOB_FINISHED);
-    cr_assert_eq(results(), 2);
-}
-
 /* Job 100 has timed out at consumer 0, and is in a retry lane. */
 static uint64_t shelve_late_job(void)
 {
@@ -628,54 +592,6 @@ Test(steps, a_purged_job_on_disk_is_finished)
                         &(struct command){.type = COMMAND_DRAIN,
                                           .drain = {bytes_str(GROUP), 1000}});
     expect_refused(STEP(.job = job, .by = &consumers[0]), 0x80,
-                   STEP_JOB_FINISHED);
-}
-
-Test(steps, a_repeat_gets_its_answer_although_side_lanes_cover_the_job)
-{
-    ONLY_BELOW(JOB_STUBS_LEVEL);
-    const struct consumer *c = &consumers[0];
-    set_limit("queue_head_max", "8");
-    set_limit("dedup_max", "2");
-    set_policy("declared=true on_reject=retry retry_min_s=60");
-    join(0, 1, false);
-    shelve_retries(100, 149);
-    uint64_t ids[2];
-    for (unsigned i = 0; i < 2; i++) {
-        publish_range(i, i, "t/a", 300);
-        settle();
-        take_census();
-        ids[i] = census[i].job_id;
-        expect_accepted(STEP(.job = ids[i], .by = c));
-    }
-    shelve_retries(150, 199);
-    cr_assert(lanes_side_may_hold(f->m[0]->lanes, ids[0]));
-    expect_refused(STEP(.job = ids[0], .by = c), 0x80, STEP_JOB_FINISHED);
-    cr_assert_eq(keys(), 1, "half of the limit is left");
-}
-
-Test(steps, a_side_lane_that_never_empties_forgets_its_old_jobs)
-{
-    ONLY_BELOW(JOB_STUBS_LEVEL);
-    uint64_t oldest = 0;
-    set_limit("queue_head_max", "8");
-    set_policy("declared=true on_reject=retry retry_min_s=60");
-    join(0, 1, false);
-    for (unsigned round = 0; round < 8; round++) {
-        shelve_retries(round * 40, round * 40 + 39);
-        oldest = round == 0 ? census[job_in(IN_RETRY_LANE, 20)].job_id : oldest;
-        consumers[0].answer = NULL;
-        pass_seconds(25);
-        cr_assert_not_null(the_group()->sides);
-        take_census();
-        for (size_t i = 0; i < JOBS_MAX; i++) {
-            if (census[i].copies > 0 && census[i].place == IN_RETRY_LANE) {
-                cr_assert(
-                    lanes_side_may_hold(f->m[1]->lanes, census[i].job_id));
-            }
-        }
-    }
-    expect_refused(STEP(.job = oldest, .by = &consumers[0]), 0x80,
                    STEP_JOB_FINISHED);
 }
 

@@ -329,7 +329,7 @@ static uint64_t trim_and_upgrade(void)
     return offset;
 }
 
-Test(streams, an_upgrade_hides_no_gap)
+Test(streams, an_upgrade_hides_no_gap, RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(STREAM_GAPS_LEVEL);
     read_as(0, true, STREAM, trim_and_upgrade());
@@ -342,7 +342,8 @@ Test(streams, an_upgrade_hides_no_gap)
     cr_assert_eq(last_reader().skipped, 0);
 }
 
-Test(streams, an_upgrade_and_a_rewind_keep_the_last_copies)
+Test(streams, an_upgrade_and_a_rewind_keep_the_last_copies,
+     RISES_FROM_OLD_LEVEL)
 {
     (void)fixture_setting(f, "shared_group/g/" STREAM, "declared=true");
     (void)trim_and_upgrade();
@@ -610,7 +611,7 @@ Test(streams, readers_are_limited_and_their_groups_are_reserved)
         fixture_setting(f, "shared_group/g/" STREAM, "declared=true").ignored);
 }
 
-Test(streams, below_level_3_the_filter_is_an_ordinary_one)
+Test(streams, below_level_3_the_filter_is_an_ordinary_one, RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(STREAM_LEVEL);
     world_close();

@@ -503,14 +503,6 @@ Test(work_queue, an_overdue_message_does_not_overtake_those_that_are_due)
     cr_assert_str_eq(effect_at(f, EFFECT_GROUP_DELIVER, 1)->payload, "2");
 }
 
-Test(work_queue, new_policies_wait_for_level_2)
-{
-    ONLY_BELOW(RETRY_LEVEL);
-    world_close();
-    f = fixture_open();
-    cr_assert(fixture_setting(f, "shared_group", "linger_s=60").ignored);
-}
-
 /* ---- all of it at random */
 
 static struct rand dice;

@@ -140,26 +140,6 @@ Test(stalls, a_reader_passes_an_unusable_message)
     expect_one_unusable(NULL);
 }
 
-/* Apply would drop the messages that follow it in the copy. */
-Test(stalls, an_older_level_copies_no_unusable_message)
-{
-    ONLY_BELOW(REFILL_ISOLATION_LEVEL);
-    enter_level(STREAM_GAPS_LEVEL);
-    subscribe_device_to_stream();
-    publish_range(0, 0, "t/a", 8);
-    plant_record(LANE_STREAM);
-    publish_range(1, 1, "t/a", 8);
-    connect_device();
-    struct buf batch = {0};
-    struct lane_read *read = backlog_plan(f->m[0], f->at.stamp_ms);
-    cr_assert_not_null(read);
-    cr_assert_eq(backlog_propose(f->m[0], read, f->at.stamp_ms, NULL, &batch),
-                 ERR_CORRUPT);
-    cr_assert_lt(batch.len, LANE_READ_BYTES);
-    lane_read_end(read);
-    buf_close(&batch);
-}
-
 Test(stalls, a_replay_passes_an_unusable_letter)
 {
     enter_level(REFILL_ISOLATION_LEVEL);
@@ -175,7 +155,8 @@ Test(stalls, a_replay_passes_an_unusable_letter)
     expect_one_unusable(GROUP);
 }
 
-Test(stalls, a_stuck_replay_backs_off_until_the_level_rises)
+Test(stalls, a_stuck_replay_backs_off_until_the_level_rises,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(REFILL_ISOLATION_LEVEL);
     enter_level(AWAITED_TIMERS_LEVEL);

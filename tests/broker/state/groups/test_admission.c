@@ -29,8 +29,7 @@ static const unsigned fills[] = {35, 45, 50, 58, 75, 90, 102, 107, 115, 0};
 #define FILLS (sizeof fills / sizeof fills[0])
 
 /* One word for each kind, and in it one letter for each fill: the message is
- * stored (.), refused (R), waits (w), or this receiver skips it (s). Level 2
- * has no steps (-). */
+ * stored (.), refused (R), waits (w), or this receiver skips it (s). */
 static const struct decisions {
     enum receiver receiver;
     uint32_t first_level, last_level;
@@ -38,35 +37,16 @@ static const struct decisions {
 } table[] = {
     /* clang-format off */
     /*                        ordinary   result     payment    time-out   will */
-    {ONLINE_SESSION,  2,  2, "......RRRs ---------- ---------- ......www. .........."},
-    {ONLINE_SESSION,  3,  3, "......RRRs ......RRRR ......RRRR ......www. .........."},
-    {ONLINE_SESSION,  4, 10, "......RRRs ......RRRR ........RR ......www. .........."},
-    {OFFLINE_SESSION, 2,  2, "....ssssss ---------- ---------- ....sswwws ....ssssss"},
-    {OFFLINE_SESSION, 3,  3, "....ssssss ....RRRRRR ....RRRRRR ....sswwws ....ssssss"},
-    {OFFLINE_SESSION, 4, 10, "....ssssss ....RRRRRR ........RR ....ssssss ....ssssss"},
-    {DECLARED,        2,  2, "......RRR. ---------- ---------- ......www. .........."},
-    {DECLARED,        3,  3, "......RRR. ......RRR. ......RRR. ......www. .........."},
-    {DECLARED,        4, 10, "......RRR. ......RRR. ........R. ......www. .........."},
-    {LETTER_TOPIC,    2,  2, ".......... ---------- ---------- ......www. .........."},
-    {LETTER_TOPIC,    3,  3, "......RRR. ........R. ......RRR. ......www. .........."},
-    {LETTER_TOPIC,    4, 10, "......RRR. ........R. ........R. .......ww. .........."},
-    {SINK,            2,  2, "......RRR. ---------- ---------- ......www. .........."},
-    {SINK,            3,  3, "......RRR. ......RRR. ......RRR. ......www. .........."},
-    {SINK,            4, 10, "......RRR. ......RRR. ........R. ......www. .........."},
-    {SERVED_SHARE,    2,  2, ".....sssss ---------- ---------- ......www. .........."},
-    {SERVED_SHARE,    3,  3, ".....sssss .....RRRRR .....RRRRR ......www. .........."},
-    {SERVED_SHARE,    4, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
-    {SERVED_QUEUE,    2,  2, ".....sssss ---------- ---------- ......www. .........."},
-    {SERVED_QUEUE,    3,  3, ".....sssss .....RRRRR .....RRRRR ......www. .........."},
-    {SERVED_QUEUE,    4, 10, "......RRRR ......RRRR ........RR ......www. .........."},
-    {OFFLINE_QUEUE,   2,  2, ".....sssss ---------- ---------- .....swwws .....sssss"},
-    {OFFLINE_QUEUE,   3,  3, ".....sssss .....RRRRR .....RRRRR .....swwws .....sssss"},
-    {OFFLINE_QUEUE,   4,  4, ".....sssss .....RRRRR ........RR .....sssss .....sssss"},
-    {OFFLINE_QUEUE,   5, 10, ".....sssss .....RRRRR ........RR .....ssss. .....sssss"},
-    {VACANT_QUEUE,    4,  4, ".....sssss .....RRRRR ........RR .....swwws .....sssss"},
-    {VACANT_QUEUE,    5, 10, ".....sssss .....RRRRR ........RR .....swww. .....sssss"},
-    {DORMANT_QUEUE,   4,  4, ".....sssss .....RRRRR ........RR .....swwws .....sssss"},
-    {DORMANT_QUEUE,   5, 10, "...sssssss ...RRRRRRR ...RRRRRRR ...ssssss. ...sssssss"},
+    {ONLINE_SESSION,  9, 10, "......RRRs ......RRRR ........RR ......www. .........."},
+    {OFFLINE_SESSION, 9, 10, "....ssssss ....RRRRRR ........RR ....ssssss ....ssssss"},
+    {DECLARED,        9, 10, "......RRR. ......RRR. ........R. ......www. .........."},
+    {LETTER_TOPIC,    9, 10, "......RRR. ........R. ........R. .......ww. .........."},
+    {SINK,            9, 10, "......RRR. ......RRR. ........R. ......www. .........."},
+    {SERVED_SHARE,    9, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
+    {SERVED_QUEUE,    9, 10, "......RRRR ......RRRR ........RR ......www. .........."},
+    {OFFLINE_QUEUE,   9, 10, ".....sssss .....RRRRR ........RR .....ssss. .....sssss"},
+    {VACANT_QUEUE,    9, 10, ".....sssss .....RRRRR ........RR .....swww. .....sssss"},
+    {DORMANT_QUEUE,   9, 10, "...sssssss ...RRRRRRR ...RRRRRRR ...ssssss. ...sssssss"},
     {CLEAN_SHARE,    10, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
     {LEFTOVER,       10, 10, ".sssssssss .....ssss. ........s. .....swww. .sssssssss"},
     {SMALL_LEFTOVER, 10, 10, "..ssssssss .....ssss. ........s. .....swww. ..ssssssss"},
@@ -227,9 +207,6 @@ static bool is_refused(struct machine_result result)
 
 static char outcome_of(enum kind kind, unsigned fill)
 {
-    if ((kind == RESULT || kind == PAYMENT) && f->at.level < STEP_LEVEL) {
-        return '-';
-    }
     uint64_t timeouts = fire();
     const struct command c = prepare(kind);
     const char *bound = fill != 0 ? "queue_disk_max" : "backlog_bytes_max";
@@ -288,7 +265,7 @@ static void expect_decisions(const struct decisions *row, uint32_t level)
 
 Test(admission, every_decision_is_as_in_the_table)
 {
-    (void)unsetenv("AVOCET_TEST_LEVEL"); /* the table has every level */
+    (void)unsetenv("AVOCET_TEST_LEVEL"); /* the table has both levels */
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         for (uint32_t level = table[i].first_level;
              level <= table[i].last_level && level <= MACHINE_LEVEL_MAX;

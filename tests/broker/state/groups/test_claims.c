@@ -241,14 +241,6 @@ Test(claims, the_records_name_a_worker_that_has_not_returned)
     expect_consumers(NAMED);
 }
 
-Test(claims, the_records_do_not_name_it_at_the_level_before)
-{
-    ONLY_BELOW(ABSENT_CLIENT_ID_LEVEL);
-    crash(start_last_attempt(ABSENT_CLIENT_ID_LEVEL - 1));
-    pass_ms(GROUP_CLAIM_MS);
-    expect_consumers("returned= dead_letter= letter=");
-}
-
 Test(claims, the_records_name_a_worker_whose_node_has_failed)
 {
     (void)start_last_attempt(ABSENT_CLIENT_ID_LEVEL);

@@ -147,13 +147,3 @@ Test(durable_policy, a_sink_keeps_its_own_retries)
     const struct group *g = sink_group(f->m[0], bytes_str("s"));
     cr_assert_not(g->policy.durable || g->policy.queue);
 }
-
-Test(durable_policy_level, earlier_levels_ignore_it, .fini = world_close)
-{
-    (void)unsetenv("AVOCET_TEST_LEVEL");
-    world_open();
-    f->at.level = DURABLE_POLICY_LEVEL - 1;
-    cr_assert(fixture_setting(f, SHARE_SETTING, "durable=true").ignored);
-    cr_assert(
-        fixture_setting(f, SHARE_SETTING, "durable=true ordered=true").ignored);
-}

@@ -31,12 +31,6 @@ static bool is_stored_at(uint32_t level)
     return stored->jobs.max_deliveries;
 }
 
-Test(job_limit, the_request_is_ignored_below_its_level)
-{
-    ONLY_BELOW(JOB_LIMIT_LEVEL);
-    cr_assert_not(is_stored_at(JOB_LIMIT_LEVEL - 1));
-}
-
 Test(job_limit, the_request_is_stored_from_its_level)
 {
     cr_assert(is_stored_at(JOB_LIMIT_LEVEL));

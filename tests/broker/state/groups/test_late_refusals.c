@@ -72,12 +72,3 @@ Test(late_refusals, a_refused_replacement_leaves_the_timeout_pending)
     cr_assert_eq(counts.delayed, 0);
     cr_assert_eq(group_waiting(the_group()), 1);
 }
-
-Test(late_refusals, an_older_level_routes_and_rejects_the_job)
-{
-    ONLY_BELOW(ADMITTED_JOB_LEVEL);
-    block_key_at(ADMITTED_JOB_LEVEL - 1);
-    struct machine_result result = publish_job(2, "t/a", 1, 0);
-    cr_assert(result.routed);
-    cr_assert_eq(result.reason, REASON_QUOTA_EXCEEDED);
-}

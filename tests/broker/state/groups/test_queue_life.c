@@ -106,7 +106,8 @@ Test(queue_life, an_explicit_linger_is_unchanged)
     cr_assert_null(find(OLD));
 }
 
-Test(queue_upgrade, a_waiting_queue_gets_the_week, .fini = world_close)
+Test(queue_upgrade, a_waiting_queue_gets_the_week, .fini = world_close,
+     RISES_FROM_OLD_LEVEL)
 {
     open_at(QUEUE_LIFE_LEVEL - 1);
     visit(OLD);
@@ -539,7 +540,8 @@ Test(queue_life, a_dead_letter_of_the_successor_is_no_copy)
     expect_move_to_keep(1);
 }
 
-Test(queue_upgrade, a_job_from_before_it_is_no_copy, .fini = world_close)
+Test(queue_upgrade, a_job_from_before_it_is_no_copy, .fini = world_close,
+     RISES_FROM_OLD_LEVEL)
 {
     open_at(QUEUE_LIFE_LEVEL - 1);
     publish_to_both("max_messages=1");

@@ -57,7 +57,8 @@ static uint8_t order_after_a_look(void)
     return publish_job(0, "t/a", 1, 0).reason;
 }
 
-Test(queue_levels, a_queue_that_has_overflowed_refuses_only_after_it_was_empty)
+Test(queue_levels, a_queue_that_has_overflowed_refuses_only_after_it_was_empty,
+     RISES_FROM_OLD_LEVEL)
 {
     open_at(SMALL_QUEUE_LEVEL - 1);
     ONLY_BELOW(SMALL_QUEUE_LEVEL);
@@ -107,7 +108,8 @@ static void expect_a_small_queue_to_grow(void)
     cr_assert_leq(fixture_backlog(f).disk_bytes, DISK_BYTES / 100 * 60);
 }
 
-Test(queue_levels, a_small_queue_grows_until_dead_letters_would_go)
+Test(queue_levels, a_small_queue_grows_until_dead_letters_would_go,
+     RISES_FROM_OLD_LEVEL)
 {
     open_at(SMALL_QUEUE_LEVEL - 1);
     ONLY_BELOW(SMALL_QUEUE_LEVEL);
@@ -116,7 +118,8 @@ Test(queue_levels, a_small_queue_grows_until_dead_letters_would_go)
     expect_a_small_queue_to_grow();
 }
 
-Test(queue_levels, a_small_queue_grows_within_the_limit_of_its_tenant)
+Test(queue_levels, a_small_queue_grows_within_the_limit_of_its_tenant,
+     RISES_FROM_OLD_LEVEL)
 {
     open_at(SMALL_QUEUE_LEVEL - 1);
     ONLY_BELOW(SMALL_QUEUE_LEVEL);
@@ -194,7 +197,8 @@ static bool is_in_tenant(const char *queue)
     return tenant_of_holder(f->m[0], find(queue)->charge.holder) != NULL;
 }
 
-Test(queue_levels, a_declared_queue_joins_within_topics_and_stored_owners_stay)
+Test(queue_levels, a_declared_queue_joins_within_topics_and_stored_owners_stay,
+     RISES_FROM_OLD_LEVEL)
 {
     open_at(TENANT_TOPICS_LEVEL - 1);
     ONLY_BELOW(TENANT_TOPICS_LEVEL);

@@ -13,6 +13,11 @@ static inline void open_at_level(uint32_t level)
     fixture_expire(f);
 }
 
+static inline void open_previous(void)
+{
+    open_at_level(SERVING_LEVEL);
+}
+
 /* Defines two tests with the body that follows. In it, `has_level` tells them
  * apart. */
 #define TEST_BOTH_SIDES(suite, name, level)                                    \

@@ -15,21 +15,10 @@ static void open_at_level(uint32_t level)
             .ignored);
 }
 
-/* As TEST_BOTH_SIDES, whose header has another world. */
-#define TEST_AT_AND_BELOW(name, level)                                         \
-    static void name(bool has_level);                                          \
-    Test(held_up, name##_below, .fini = world_close)                           \
-    {                                                                          \
-        open_at_level((level)-1);                                              \
-        ONLY_BELOW(level);                                                     \
-        name(false);                                                           \
-    }                                                                          \
-    Test(held_up, name##_from, .fini = world_close)                            \
-    {                                                                          \
-        open_at_level(level);                                                  \
-        name(true);                                                            \
-    }                                                                          \
-    static void name(bool has_level)
+static void open_previous(void)
+{
+    open_at_level(SERVING_LEVEL);
+}
 
 static void open_current(void)
 {
@@ -69,34 +58,38 @@ static uint64_t left_after_crashes(unsigned jobs, uint64_t away_ms)
     return group_unfinished(the_group());
 }
 
-TEST_AT_AND_BELOW(the_others_pass_a_lost_job, LOSS_YIELD_LEVEL)
+Test(held_up, the_others_pass_a_lost_job, .init = open_previous,
+     .fini = world_close)
 {
-    cr_assert_eq(left_after_crashes(10, 1000), has_level ? 1 : 10);
+    cr_assert_eq(left_after_crashes(10, 1000), 1);
 }
 
-TEST_AT_AND_BELOW(so_does_a_job_that_is_always_lost_with_it, LOSS_YIELD_LEVEL)
+Test(held_up, so_does_a_job_that_is_always_lost_with_it, .init = open_previous,
+     .fini = world_close)
 {
-    cr_assert_eq(left_after_crashes(2, 1000), has_level ? 1 : 2);
+    cr_assert_eq(left_after_crashes(2, 1000), 1);
 }
 
-TEST_AT_AND_BELOW(they_pass_after_a_restart_of_five_minutes, LOSS_YIELD_LEVEL)
+Test(held_up, they_pass_after_a_restart_of_five_minutes, .init = open_previous,
+     .fini = world_close)
 {
-    cr_assert_eq(left_after_crashes(10, 300000), has_level ? 1 : 10);
+    cr_assert_eq(left_after_crashes(10, 300000), 1);
 }
 
-TEST_AT_AND_BELOW(the_third_loss_delays_only_the_oldest_job, LOSS_YIELD_LEVEL)
+Test(held_up, the_third_loss_delays_only_the_oldest_job, .init = open_previous,
+     .fini = world_close)
 {
     struct member *m = join(0, 1, true);
     publish(3);
     for (unsigned loss = 1; loss <= 3; loss++) {
         EXPECT_JOBS(m, "1 2 3");
         crash(m);
-        cr_assert_eq(group_backoff_count(the_group()), has_level && loss == 3);
+        cr_assert_eq(group_backoff_count(the_group()), loss == 3);
         (void)open_member(0, true);
     }
-    EXPECT_JOBS(m, has_level ? "2 3" : "1 2 3");
+    EXPECT_JOBS(m, "2 3");
     pass_ms(100);
-    EXPECT_JOBS(m, has_level ? "2 3 1" : "1 2 3");
+    EXPECT_JOBS(m, "2 3 1");
 }
 
 Test(lost_job, with_default_attempts_the_others_pass_it_too)
@@ -298,9 +291,10 @@ static uint64_t left_after_backoffs(const char *policy, uint64_t away_ms)
     return group_unfinished(the_group());
 }
 
-TEST_AT_AND_BELOW(a_job_with_the_same_backoff_passes, LOSS_YIELD_LEVEL)
+Test(held_up, a_job_with_the_same_backoff_passes, .init = open_previous,
+     .fini = world_close)
 {
-    cr_assert_eq(left_after_backoffs("retry_min_s=1", 100), has_level ? 1 : 2);
+    cr_assert_eq(left_after_backoffs("retry_min_s=1", 100), 1);
 }
 
 Test(lost_job, it_passes_if_the_backoff_ends_before_the_restart)
@@ -422,7 +416,8 @@ static void finish_after(uint64_t ms)
     ack(&members[1], 0);
 }
 
-TEST_AT_AND_BELOW(an_overtaken_reservation_moves, OVERTAKEN_RECALL_LEVEL)
+Test(held_up, an_overtaken_reservation_moves, .init = open_previous,
+     .fini = world_close)
 {
     stall_the_first();
     for (unsigned n = 0; n < 4; n++) {
@@ -430,15 +425,13 @@ TEST_AT_AND_BELOW(an_overtaken_reservation_moves, OVERTAKEN_RECALL_LEVEL)
     }
     cr_assert_eq(recalls(), 0, "it has not waited long");
     finish_after(200);
-    cr_assert_eq(recalls(), has_level);
-    if (has_level) {
-        report(&members[0], return_of(&members[0], 1));
-    }
+    cr_assert_eq(recalls(), 1);
+    report(&members[0], return_of(&members[0], 1));
     finish_after(200);
-    EXPECT_JOBS(&members[1], has_level ? "9 2" : "9 10");
+    EXPECT_JOBS(&members[1], "9 2");
     cr_assert_eq(members[1].held[1].attempt, 1);
     finish_after(2000);
-    cr_assert_eq(recalls(), has_level);
+    cr_assert_eq(recalls(), 1);
 }
 
 Test(overtaken, a_job_that_was_sent_meanwhile_stays)

@@ -31,29 +31,29 @@ static void replay(const char *name)
     settle();
 }
 
-TEST_BOTH_SIDES(letter_levels, a_rejected_job_keeps_its_due_time,
-                LETTER_DUE_LEVEL)
+Test(letter_levels, a_rejected_job_keeps_its_due_time, .init = open_previous,
+     .fini = world_close)
 {
     start_rejecting_consumer();
     uint64_t due_ms = schedule_job();
     pass_seconds(3);
     replay(GROUP);
     cr_assert_eq(jobs[1].deliveries, 2);
-    cr_assert_eq(letter_due_ms(GROUP), has_level ? due_ms : 0);
+    cr_assert_eq(letter_due_ms(GROUP), due_ms);
 }
 
-TEST_BOTH_SIDES(letter_levels, an_unmatched_job_keeps_its_due_time,
-                LETTER_DUE_LEVEL)
+Test(letter_levels, an_unmatched_job_keeps_its_due_time, .init = open_previous,
+     .fini = world_close)
 {
     uint64_t due_ms = schedule_job();
     pass_seconds(3);
     start_rejecting_consumer();
     replay(LETTERS_UNMATCHED);
-    cr_assert_eq(letter_due_ms(GROUP), has_level ? due_ms : 0);
+    cr_assert_eq(letter_due_ms(GROUP), due_ms);
 }
 
-TEST_BOTH_SIDES(letter_levels, a_denied_job_keeps_its_due_time,
-                LETTER_DUE_LEVEL)
+Test(letter_levels, a_denied_job_keeps_its_due_time, .init = open_previous,
+     .fini = world_close)
 {
     uint64_t id = publish_job(1, "t/a", 1, DELAY_MS).id;
     uint64_t due_ms = delayed_last(machine_delayed(f->m[0]));
@@ -67,6 +67,6 @@ TEST_BOTH_SIDES(letter_levels, a_denied_job_keeps_its_due_time,
                  .rights = {true, buf_bytes(&denials), 1}}};
     (void)fixture_apply(f, 1, &fire);
     buf_close(&denials);
-    cr_assert_eq(letter_due_ms(LETTERS_UNMATCHED), has_level ? due_ms : 0);
+    cr_assert_eq(letter_due_ms(LETTERS_UNMATCHED), due_ms);
     cr_assert_eq(jobs[1].reason, LETTER_DENIED);
 }

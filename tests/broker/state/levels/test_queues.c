@@ -44,8 +44,8 @@ static uint8_t subscribe(uint64_t session, const char *filter)
     return result.reasons[0];
 }
 
-TEST_BOTH_SIDES(queue_levels, a_backlog_skips_a_packet_id_in_use,
-                RENUMBER_LEVEL)
+Test(queue_levels, a_backlog_skips_a_packet_id_in_use, .init = open_previous,
+     .fini = world_close)
 {
     const unsigned step = QUEUE_WINDOW_MIN - 1;
     uint64_t session = connect_as("user");
@@ -57,25 +57,25 @@ TEST_BOTH_SIDES(queue_levels, a_backlog_skips_a_packet_id_in_use,
     for (uint64_t seq = 2; seq + step <= QUEUE_SPAN; seq += step) {
         (void)fixture_ack(f, 1, COMMAND_ACK_DONE, session, seq, step);
     }
-    cr_assert_eq(session_of(f, "c").queued, has_level ? 0 : 1);
+    cr_assert_eq(session_of(f, "c").queued, 0);
 }
 
-TEST_BOTH_SIDES(queue_levels, a_full_window_queues_no_retained_message,
-                RETAINED_ORDER_LEVEL)
+Test(queue_levels, a_full_window_queues_no_retained_message,
+     .init = open_previous, .fini = world_close)
 {
     uint64_t session = connect_as("user");
     cr_assert_eq(subscribe(session, "t/a"), 1);
     publish_in_one_entry(QUEUE_WINDOW_MIN);
     (void)PUBLISH(f, .topic = "r", .payload = "1", .qos = 1, .retain = true);
     cr_assert_eq(subscribe(session, "r"), 1);
-    cr_assert_eq(session_of(f, "c").queued, has_level ? 0 : 1);
+    cr_assert_eq(session_of(f, "c").queued, 0);
     (void)fixture_ack(f, 1, COMMAND_ACK_DONE, session, 1, QUEUE_WINDOW_MIN);
     (void)fixture_work(f);
     cr_assert_eq(session_of(f, "c").inflight, 1);
 }
 
-TEST_BOTH_SIDES(queue_levels, a_disconnected_bridge_queues_on_disk,
-                BRIDGE_LEVEL)
+Test(queue_levels, a_disconnected_bridge_queues_on_disk, .init = open_previous,
+     .fini = world_close)
 {
     const struct bridge_record record = {
         .absent = true, .local_id = bytes_str("c"), .name = bytes_str("north")};
@@ -89,22 +89,24 @@ TEST_BOTH_SIDES(queue_levels, a_disconnected_bridge_queues_on_disk,
     publish_range(0, 0, "t/a", 300000);
     publish_in_one_entry(QUEUE_WINDOW_MIN);
     const struct queue *q = &session_by_id(f->m[0], session)->durable->queue;
-    cr_assert_eq(q->lane != NULL, has_level);
+    cr_assert(q->lane != NULL);
 }
 
 /* ---- groups */
 
-TEST_BOTH_SIDES(queue_levels, a_member_has_a_window_in_bytes, LANES_LEVEL)
+Test(queue_levels, a_member_has_a_window_in_bytes, .init = open_previous,
+     .fini = world_close)
 {
     set_policy("declared=true");
     join(0, 1, false);
     worker_set_window(f, the_group(), consumers[0].session, 10);
     publish_range(0, 0, "t/a", GROUP_MEMBER_WINDOW_BYTES);
     publish_jobs(1, 1, 1);
-    cr_assert_eq(group_waiting(the_group()), has_level ? 1 : 0);
+    cr_assert_eq(group_waiting(the_group()), 1);
 }
 
-TEST_BOTH_SIDES(queue_levels, an_overdue_qos2_job_leaves_its_group, RETRY_LEVEL)
+Test(queue_levels, an_overdue_qos2_job_leaves_its_group, .init = open_previous,
+     .fini = world_close)
 {
     workers_keep_time = true;
     consumers[0].answer = hold_all;
@@ -113,10 +115,11 @@ TEST_BOTH_SIDES(queue_levels, an_overdue_qos2_job_leaves_its_group, RETRY_LEVEL)
     publish_jobs(0, 0, 2);
     pass_seconds(1);
     cr_assert_eq(jobs[0].deliveries, 1);
-    cr_assert_eq(the_group()->entry_count, has_level ? 0 : 1);
+    cr_assert_eq(the_group()->entry_count, 0);
 }
 
-TEST_BOTH_SIDES(queue_levels, back_offs_starve_a_sticky_group, SIDE_LANES_LEVEL)
+Test(queue_levels, back_offs_starve_a_sticky_group, .init = open_previous,
+     .fini = world_close)
 {
     consumers[0].answer = reject_all;
     set_policy("declared=true strategy=sticky on_reject=retry retry_min_s=60");
@@ -124,7 +127,7 @@ TEST_BOTH_SIDES(queue_levels, back_offs_starve_a_sticky_group, SIDE_LANES_LEVEL)
     publish_jobs(0, 0, 1);
     settle();
     cr_assert_eq(the_group()->deferred.count, 1);
-    cr_assert_eq(backlog_group_is_starved(f->m[0], the_group()), has_level);
+    cr_assert(backlog_group_is_starved(f->m[0], the_group()));
 }
 
 /* Job 0 is in its back-off, and job 1 of the same key waits for it. */
@@ -142,17 +145,18 @@ static void block_a_key(const char *policy)
 
 #define BLOCKING "declared=true ordered=true on_reject=retry retry_min_s=600 "
 
-TEST_BOTH_SIDES(queue_levels, an_overflow_unblocks_a_key, KEY_UNBLOCKS_LEVEL)
+Test(queue_levels, an_overflow_unblocks_a_key, .init = open_previous,
+     .fini = world_close)
 {
     block_a_key(BLOCKING "max_messages=2 overflow=drop_oldest");
     publish_range(2, 2, "t/a", 10);
     cr_assert_eq(group_backoff_count(the_group()), 0);
-    cr_assert_eq(group_inflight(the_group()) > 0, has_level);
+    cr_assert(group_inflight(the_group()) > 0);
 }
 
 /* The rest of the purge never comes, as when its node fails. */
-TEST_BOTH_SIDES(queue_levels, an_aborted_purge_unblocks_a_key,
-                KEY_UNBLOCKS_LEVEL)
+Test(queue_levels, an_aborted_purge_unblocks_a_key, .init = open_previous,
+     .fini = world_close)
 {
     const struct command c = {.type = COMMAND_DRAIN,
                               .drain = {.group = bytes_str(GROUP), .max = 1}};
@@ -160,7 +164,7 @@ TEST_BOTH_SIDES(queue_levels, an_aborted_purge_unblocks_a_key,
     cr_assert_eq(fixture_apply(f, 1, &c).id, 1);
     cr_assert_eq(group_inflight(the_group()), 0, "a further round may follow");
     pass_seconds(5);
-    cr_assert_eq(group_inflight(the_group()), has_level ? 1 : 0);
+    cr_assert_eq(group_inflight(the_group()), 1);
     f->at.level = KEY_UNBLOCKS_LEVEL;
     fixture_expire(f);
     cr_assert_eq(group_inflight(the_group()), 1, "an upgrade ends the stall");
@@ -192,7 +196,8 @@ static enum job_state state_of(uint64_t job)
     return job_state_of(groups_entry(machine_groups(f->m[0]), job));
 }
 
-TEST_BOTH_SIDES(queue_levels, a_claim_at_qos_0_has_a_timer, CLAIM_TIMER_LEVEL)
+Test(queue_levels, a_claim_at_qos_0_has_a_timer, .init = open_previous,
+     .fini = world_close)
 {
     fixture_allow_qos0(f);
     set_policy("declared=true ack_timeout_s=1");
@@ -204,13 +209,13 @@ TEST_BOTH_SIDES(queue_levels, a_claim_at_qos_0_has_a_timer, CLAIM_TIMER_LEVEL)
     f->at.stamp_ms += 2000;
     fixture_expire(f);
     const struct group *g = the_group();
-    cr_assert_eq(g->held, has_level ? 1 : 0);
+    cr_assert_eq(g->held, 1);
 }
 
 /* Below that level, the job goes to a member that its session's queue does not
  * know of, and each of that member's disconnects leaves it stuck again. */
-TEST_BOTH_SIDES(queue_levels, a_late_report_leaves_a_job_in_doubt,
-                STALE_DOUBT_LEVEL)
+Test(queue_levels, a_late_report_leaves_a_job_in_doubt, .init = open_previous,
+     .fini = world_close)
 {
     set_policy("declared=true grace_s=5");
     join(0, 2, true);
@@ -229,12 +234,12 @@ TEST_BOTH_SIDES(queue_levels, a_late_report_leaves_a_job_in_doubt,
                         .filter = GROUP, .qos = 0);
         (void)CLOSE(f, .node = 1, .conn = conn, .session = session);
     }
-    cr_assert_eq(state_of(job),
-                 has_level ? JOB_STATE_IN_DOUBT : JOB_STATE_STUCK);
+    cr_assert_eq(state_of(job), JOB_STATE_IN_DOUBT);
 }
 
 /* The job's key belongs to one member, which has no room. */
-TEST_BOTH_SIDES(queue_levels, a_late_refusal_frees_a_key, KEY_UNBLOCKS_LEVEL)
+Test(queue_levels, a_late_refusal_frees_a_key, .init = open_previous,
+     .fini = world_close)
 {
     set_policy("declared=true strategy=hash_topic");
     join(0, 1, false);
@@ -252,14 +257,13 @@ TEST_BOTH_SIDES(queue_levels, a_late_refusal_frees_a_key, KEY_UNBLOCKS_LEVEL)
             .member->session;
     report_job(COMMAND_ACK_GROUP_REFUSED, job,
                home == consumers[0].session ? 0 : 1);
-    cr_assert_eq(state_of(job),
-                 has_level ? JOB_STATE_ASSIGNED : JOB_STATE_WAITING);
+    cr_assert_eq(state_of(job), JOB_STATE_ASSIGNED);
 }
 
 /* The group has more jobs than the command that ends it may drop. A restart
  * removes an empty group, so the replicas would differ if it stayed. */
-TEST_BOTH_SIDES(queue_levels, a_late_refusal_leaves_no_empty_group,
-                KEY_UNBLOCKS_LEVEL)
+Test(queue_levels, a_late_refusal_leaves_no_empty_group, .init = open_previous,
+     .fini = world_close)
 {
     const struct command end = {.type = COMMAND_END_GROUP,
                                 .end_group = {.group = bytes_str(GROUP)}};
@@ -278,7 +282,8 @@ TEST_BOTH_SIDES(queue_levels, a_late_refusal_leaves_no_empty_group,
 }
 
 /* The leader refills more jobs at once from a lane with a longer streak. */
-TEST_BOTH_SIDES(queue_levels, a_key_lane_counts_its_refills, GROUP_KEYS_LEVEL)
+Test(queue_levels, a_key_lane_counts_its_refills, .init = open_previous,
+     .fini = world_close)
 {
     set_limit("queue_head_max", "64");
     set_policy("declared=true strategy=hash_topic ordered=true prefetch=2");
@@ -294,32 +299,32 @@ TEST_BOTH_SIDES(queue_levels, a_key_lane_counts_its_refills, GROUP_KEYS_LEVEL)
     }
     const struct lane *lane = group_next_lane(the_group(), the_group()->lane);
     cr_assert_not_null(lane);
-    cr_assert_eq(lane->side->streak > 0, has_level);
+    cr_assert(lane->side->streak > 0);
 }
 
 /* Below the level, each command has its own budget for drops. */
-TEST_BOTH_SIDES(queue_levels, drop_oldest_keeps_up_with_a_large_entry,
-                FANOUT_LEVEL)
+Test(queue_levels, drop_oldest_keeps_up_with_a_large_entry,
+     .init = open_previous, .fini = world_close)
 {
     set_policy("declared=true max_messages=1 overflow=drop_oldest");
     publish_in_one_entry(2 * MACHINE_SLICE_MAX);
     cr_assert_eq(group_waiting(the_group()), 1);
 }
 
-TEST_BOTH_SIDES(queue_levels, the_id_of_a_firing_is_sought_on_disk,
-                IDENTITY_LEVEL)
+Test(queue_levels, the_id_of_a_firing_is_sought_on_disk, .init = open_previous,
+     .fini = world_close)
 {
     set_limit("queue_head_max", "1");
     set_policy("declared=true");
     publish_in_one_entry(3);
     cr_assert_eq(operate(COMMAND_JOBS_DELETE, IDENTITY_DERIVED_BITS | 1).reason,
-                 has_level ? REASON_SUCCESS : COMMAND_JOBS_NOT_FOUND);
+                 REASON_SUCCESS);
 }
 
 /* ---- dead letters */
 
-TEST_BOTH_SIDES(queue_levels, a_letter_at_qos0_is_replayed,
-                REFILL_ISOLATION_LEVEL)
+Test(queue_levels, a_letter_at_qos0_is_replayed, .init = open_previous,
+     .fini = world_close)
 {
     set_policy("declared=true max_age_s=1 on_max_age=dead_letter");
     (void)publish_job(0, "t/a", 0, 1000);
@@ -330,10 +335,11 @@ TEST_BOTH_SIDES(queue_levels, a_letter_at_qos0_is_replayed,
     cr_assert_eq(read_letters(GROUP), 1);
     (void)request_letters(GROUP, true, 0);
     settle();
-    cr_assert_eq(group_waiting(the_group()), has_level ? 1 : 0);
+    cr_assert_eq(group_waiting(the_group()), 1);
 }
 
-TEST_BOTH_SIDES(queue_levels, the_list_of_a_bridge_needs_no_group, BRIDGE_LEVEL)
+Test(queue_levels, the_list_of_a_bridge_needs_no_group, .init = open_previous,
+     .fini = world_close)
 {
     static const char policy[] = "shared_group/$bridge.north/#";
     set_limit(policy, "declared=true max_age_s=1 on_max_age=dead_letter");
@@ -343,8 +349,7 @@ TEST_BOTH_SIDES(queue_levels, the_list_of_a_bridge_needs_no_group, BRIDGE_LEVEL)
     const struct machine_result result =
         request_letters("$share/$bridge.north/#", true, 0);
     cr_assert_not(result.ignored);
-    cr_assert_eq(result.reason,
-                 has_level ? REASON_SUCCESS : REASON_NO_MATCHING_SUBSCRIBERS);
+    cr_assert_eq(result.reason, REASON_SUCCESS);
 }
 
 /* ---- streams */
@@ -362,16 +367,16 @@ static void define_stream(void)
     buf_close(&batch);
 }
 
-TEST_BOTH_SIDES(queue_levels, a_filter_outside_the_stream_is_refused,
-                STREAM_GAPS_LEVEL)
+Test(queue_levels, a_filter_outside_the_stream_is_refused,
+     .init = open_previous, .fini = world_close)
 {
     define_stream();
     cr_assert_eq(subscribe(connect_as("user"), "$stream/s/other"),
-                 has_level ? REASON_TOPIC_FILTER_INVALID : 1);
+                 REASON_TOPIC_FILTER_INVALID);
 }
 
-TEST_BOTH_SIDES(queue_levels, a_seek_to_a_deleted_message_reports_a_gap,
-                STREAM_GAPS_LEVEL)
+Test(queue_levels, a_seek_to_a_deleted_message_reports_a_gap,
+     .init = open_previous, .fini = world_close)
 {
     struct stream_info stream;
     define_stream();
@@ -383,7 +388,7 @@ TEST_BOTH_SIDES(queue_levels, a_seek_to_a_deleted_message_reports_a_gap,
     const struct command seek = {.type = COMMAND_SEEK,
                                  .seek = {bytes_str(READER), stream.last_ts}};
     cr_assert_not(fixture_apply(f, 1, &seek).ignored);
-    cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_OVERTAKEN), has_level);
+    cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_OVERTAKEN), 1);
 }
 
 /* How often the first machine offers a request of `proposer` to its clients. */
@@ -397,11 +402,11 @@ static size_t offers_of_request(uint64_t proposer)
     return effects_of(f, EFFECT_PUBLISH);
 }
 
-TEST_BOTH_SIDES(queue_levels, an_unmatched_request_stays_on_its_node,
-                UNMATCHED_REQUEST_LEVEL)
+Test(queue_levels, an_unmatched_request_stays_on_its_node,
+     .init = open_previous, .fini = world_close)
 {
     cr_assert_eq(offers_of_request(1), 1);
-    cr_assert_eq(offers_of_request(2), !has_level);
+    cr_assert_not(offers_of_request(2));
     set_policy("declared=true");
     cr_assert_eq(offers_of_request(2), 1);
 }

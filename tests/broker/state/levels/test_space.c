@@ -47,49 +47,53 @@ static void change_policy(const char *before, const char *after)
     fixture_reload(f, 1);
 }
 
-static void expect_end(bool is_kept, uint64_t in_ms)
+static void expect_end(uint64_t in_ms)
 {
-    pass_ms(is_kept ? in_ms - 1000 : 1000);
-    cr_assert_eq(read_letters(GROUP), is_kept ? 0 : 3);
+    pass_ms(in_ms - 1000);
+    cr_assert_eq(read_letters(GROUP), 0);
     pass_ms(1000);
     cr_assert_eq(read_letters(GROUP), 3);
 }
 
-TEST_BOTH_SIDES(space_levels, jobs_outlast_the_policy_durable, KEPT_END_LEVEL)
+Test(space_levels, jobs_outlast_the_policy_durable, .init = open_previous,
+     .fini = world_close)
 {
     change_policy("durable=true", "durable=false");
     /* Without an end, it had the promise of a week from the change. */
-    expect_end(has_level,
-               WEEK_MS - (HAS_LEVEL(NO_AGE_LIMIT_LEVEL) ? 0 : 2 * HOUR_MS));
+    expect_end(WEEK_MS - (HAS_LEVEL(NO_AGE_LIMIT_LEVEL) ? 0 : 2 * HOUR_MS));
 }
 
-TEST_BOTH_SIDES(space_levels, jobs_outlast_a_shorter_linger, KEPT_END_LEVEL)
+Test(space_levels, jobs_outlast_a_shorter_linger, .init = open_previous,
+     .fini = world_close)
 {
     change_policy("linger_s=86400", "linger_s=60");
     set_policy("");
-    expect_end(has_level, 22 * HOUR_MS);
+    expect_end(22 * HOUR_MS);
 }
 
-TEST_BOTH_SIDES(space_levels, jobs_outlast_a_declaration, KEPT_END_LEVEL)
+Test(space_levels, jobs_outlast_a_declaration, .init = open_previous,
+     .fini = world_close)
 {
     change_policy("declared=true linger_s=60", "linger_s=60");
-    expect_end(has_level, WEEK_MS);
+    expect_end(WEEK_MS);
 }
 
-TEST_BOTH_SIDES(space_levels, jobs_outlast_a_pause, KEPT_END_LEVEL)
+Test(space_levels, jobs_outlast_a_pause, .init = open_previous,
+     .fini = world_close)
 {
     change_policy("durable=true paused=true", "paused=false linger_s=60");
-    expect_end(has_level, WEEK_MS);
+    expect_end(WEEK_MS);
 }
 
-TEST_BOTH_SIDES(space_levels, jobs_outlast_durable_queues, KEPT_END_LEVEL)
+Test(space_levels, jobs_outlast_durable_queues, .init = open_previous,
+     .fini = world_close)
 {
     set_limit(SHARE_DEFAULTS_SETTING, "true");
     (void)visit(QUEUE, 0);
     publish_jobs(1, 3, 1);
     set_limit(SHARE_DEFAULTS_SETTING, "false");
     pass_ms(WEEK_MS - 1000);
-    cr_assert_eq(read_letters(QUEUE), has_level ? 0 : 3);
+    cr_assert_eq(read_letters(QUEUE), 0);
 }
 
 Test(space_levels, a_new_policy_applies_after_a_consumer, .fini = world_close)
@@ -138,25 +142,25 @@ static uint64_t bring_in(unsigned count)
     return bridge_incoming_of(f->m[0], record.local_id).messages;
 }
 
-TEST_BOTH_SIDES(space_levels, no_bridge_waits_for_drop_newest,
-                BRIDGE_OVERFLOW_LEVEL)
+Test(space_levels, no_bridge_waits_for_drop_newest, .init = open_previous,
+     .fini = world_close)
 {
     set_policy("declared=true max_messages=3 overflow=drop_newest");
-    cr_assert_eq(bring_in(10), has_level ? 0 : 7);
+    cr_assert_eq(bring_in(10), 0);
     cr_assert_eq(group_waiting(the_group()), 3);
 }
 
-TEST_BOTH_SIDES(space_levels, no_bridge_waits_for_drop_oldest,
-                BRIDGE_OVERFLOW_LEVEL)
+Test(space_levels, no_bridge_waits_for_drop_oldest, .init = open_previous,
+     .fini = world_close)
 {
     set_limit("backlog_bytes_max", "1");
     set_policy("linger_s=60 overflow=drop_oldest");
     (void)visit(GROUP, 0);
-    cr_assert_eq(bring_in(10), has_level ? 0 : 9);
+    cr_assert_eq(bring_in(10), 0);
 }
 
-TEST_BOTH_SIDES(space_levels, a_bridge_waits_for_a_session_beside_drop_newest,
-                BRIDGE_OVERFLOW_LEVEL)
+Test(space_levels, a_bridge_waits_for_a_session_beside_drop_newest,
+     .init = open_previous, .fini = world_close)
 {
     set_limit("backlog_bytes_max", "1");
     set_policy("declared=true max_messages=1 overflow=drop_newest");
@@ -209,8 +213,8 @@ static unsigned fill_stream(uint64_t bytes)
     return count;
 }
 
-TEST_BOTH_SIDES(space_levels, a_stream_reports_only_its_early_losses,
-                STREAM_EVICTION_LEVEL)
+Test(space_levels, a_stream_reports_only_its_early_losses,
+     .init = open_previous, .fini = world_close)
 {
     define_stream();
     (void)fill_stream(STREAM_BYTES * 2);
@@ -227,7 +231,7 @@ TEST_BOTH_SIDES(space_levels, a_stream_reports_only_its_early_losses,
     set_number("queue_disk_max", 2 * STREAM_BYTES);
     uint64_t evicted = trim();
     cr_assert(old > 0 && stream().messages < young);
-    cr_assert_eq(evicted, has_level ? young - stream().messages : 0);
+    cr_assert_eq(evicted, young - stream().messages);
 }
 
 Test(space_levels, a_stream_is_at_risk_before_it_loses, .fini = world_close)
@@ -250,13 +254,13 @@ Test(space_levels, a_stream_is_at_risk_before_it_loses, .fini = world_close)
 
 /* ---- keys */
 
-TEST_BOTH_SIDES(space_levels, the_limit_of_keys_has_its_own_setting,
-                DEDUP_SETTING_LEVEL)
+Test(space_levels, the_limit_of_keys_has_its_own_setting, .init = open_previous,
+     .fini = world_close)
 {
     set_limit("queue_memory_auto", "268435456");
     set_limit(ENDED_MEMORY_SETTING, "800000000");
     set_limit(DEDUP_MEMORY_SETTING, "400000000");
-    cr_assert_eq(fixture_backlog(f).dedup_max, has_level ? 5000000 : 10000000);
+    cr_assert_eq(fixture_backlog(f).dedup_max, 5000000);
 }
 
 /* ---- time-outs on full disks */
@@ -285,8 +289,8 @@ static uint64_t fire_due(void)
     return delayed_holds_count(delayed_holds(machine_delayed(f->m[0])));
 }
 
-TEST_BOTH_SIDES(space_levels, full_disks_hold_only_the_time_outs_that_need_them,
-                FULL_DISKS_LEVEL)
+Test(space_levels, full_disks_hold_only_the_time_outs_that_need_them,
+     .init = open_previous, .fini = world_close)
 {
     set_limit("queue_head_max", "2");
     set_policy("declared=true");
@@ -296,7 +300,7 @@ TEST_BOTH_SIDES(space_levels, full_disks_hold_only_the_time_outs_that_need_them,
         schedule("t/a");
     }
     schedule("u");
-    cr_assert_eq(fire_due(), has_level ? 3 : 0);
+    cr_assert_eq(fire_due(), 3);
     const struct groups *groups = machine_groups(f->m[0]);
     cr_assert_eq(
         group_waiting(groups_named(groups, bytes_str("$share/other/u"))), 1);

@@ -106,8 +106,8 @@ static void expect_records(const struct lane *lane, const char *expected)
          ? "scheduled order-1 shop;settled order-1 shop;" rest                 \
          : "scheduled order-1 shop;cancelled order-1 shop;" rest)
 
-TEST_BOTH_SIDES(step_history, a_payment_is_followed_through_a_replay,
-                STEP_HISTORY_LEVEL)
+Test(step_history, a_payment_is_followed_through_a_replay,
+     .init = open_previous, .fini = world_close)
 {
     set_policy("declared=true");
     cr_assert_eq(pay_order(1), REASON_SUCCESS);
@@ -123,13 +123,12 @@ TEST_BOTH_SIDES(step_history, a_payment_is_followed_through_a_replay,
     expect_acknowledged(1, 1);
     expect_records(history_lane(f->m[1]), TIMER_RECORDS_AND(""));
     expect_records(history_steps_lane(f->m[1]),
-                   has_level ? "rejected order-1 shop;dead_letter order-1 shop;"
-                               "acknowledged order-1 shop;"
-                             : "");
+                   "rejected order-1 shop;dead_letter order-1 shop;"
+                   "acknowledged order-1 shop;");
 }
 
-TEST_BOTH_SIDES(step_history, a_queue_with_the_policy_keeps_its_record,
-                STEP_HISTORY_LEVEL)
+Test(step_history, a_queue_with_the_policy_keeps_its_record,
+     .init = open_previous, .fini = world_close)
 {
     set_policy("declared=true history=true");
     join(0, 1, false);
@@ -137,11 +136,11 @@ TEST_BOTH_SIDES(step_history, a_queue_with_the_policy_keeps_its_record,
     settle();
     expect_records(history_lane(f->m[1]), TIMER_RECORDS_AND("acknowledged;"));
     expect_records(history_steps_lane(f->m[1]),
-                   has_level ? "acknowledged order-1 shop copy;" : "");
+                   "acknowledged order-1 shop copy;");
 }
 
-TEST_BOTH_SIDES(step_history, a_payment_counts_with_its_own_size,
-                STEP_HISTORY_LEVEL)
+Test(step_history, a_payment_counts_with_its_own_size, .init = open_previous,
+     .fini = world_close)
 {
     const struct message_parts payment = {.topic = bytes_str("t/a"),
                                           .payload = bytes_str("1")};
@@ -285,7 +284,8 @@ Test(step_history, a_salvage_recounts_the_tags)
     expect_tags_to_leave_with_their_payments();
 }
 
-TEST_BOTH_SIDES(step_history, the_option_turns_it_off, STEP_HISTORY_LEVEL)
+Test(step_history, the_option_turns_it_off, .init = open_previous,
+     .fini = world_close)
 {
     set_limit(HISTORY_SETTING, "false");
     join(0, 1, false);
@@ -295,8 +295,8 @@ TEST_BOTH_SIDES(step_history, the_option_turns_it_off, STEP_HISTORY_LEVEL)
     cr_assert_eq(step_records(), 0);
 }
 
-TEST_BOTH_SIDES(step_history, the_records_use_only_spare_disk,
-                STEP_HISTORY_LEVEL)
+Test(step_history, the_records_use_only_spare_disk, .init = open_previous,
+     .fini = world_close)
 {
     enum { ORDERS = 50 };
     set_limit("queue_disk_max", "1000000");
@@ -308,7 +308,7 @@ TEST_BOTH_SIDES(step_history, the_records_use_only_spare_disk,
         settle();
     }
     fixture_reload(f, 1);
-    cr_assert_eq(step_records(), has_level ? ORDERS : 0);
+    cr_assert_eq(step_records(), ORDERS);
     for (size_t i = 0; i < 2; i++) {
         const struct lane *reserve = history_reserve_lane(f->m[i]);
         uint64_t bytes =
@@ -333,12 +333,12 @@ TEST_BOTH_SIDES(step_history, the_records_use_only_spare_disk,
     cr_assert_eq(count_of(history_lane(f->m[1])), 2 * ORDERS);
 }
 
-TEST_BOTH_SIDES(step_history, a_move_and_a_cancellation_name_their_caller,
-                HISTORY_CALLER_LEVEL)
+Test(step_history, a_move_and_a_cancellation_name_their_caller,
+     .init = open_previous, .fini = world_close)
 {
     uint64_t id = schedule("o");
     /* No node sends a caller below that level. */
-    struct bytes caller = bytes_str(has_level ? "key:shop" : "");
+    struct bytes caller = bytes_str("key:shop");
     (void)fixture_apply(f, 1,
                         &(struct command){.type = COMMAND_MOVE,
                                           .move = {.id = id,
@@ -348,8 +348,6 @@ TEST_BOTH_SIDES(step_history, a_move_and_a_cancellation_name_their_caller,
         f, 1,
         &(struct command){.type = COMMAND_CANCEL, .cancel = {id, caller}});
     expect_records(history_lane(f->m[1]),
-                   has_level
-                       ? "scheduled o shop;replaced o shop key:shop;"
-                         "cancelled o shop key:shop;"
-                       : "scheduled o shop;replaced o shop;cancelled o shop;");
+                   "scheduled o shop;replaced o shop key:shop;"
+                   "cancelled o shop key:shop;");
 }

@@ -81,8 +81,8 @@ static void outlive_keys(void)
     pass_ms(2 * UNITS_DAY_MS);
 }
 
-TEST_BOTH_SIDES(timeout_levels, a_late_repeat_revives_no_timeout,
-                TIMEOUT_STATE_LEVEL)
+Test(timeout_levels, a_late_repeat_revives_no_timeout, .init = open_previous,
+     .fini = world_close)
 {
     struct command c = timeout_of("shop");
     c.publish.delay_absolute = true;
@@ -90,24 +90,24 @@ TEST_BOTH_SIDES(timeout_levels, a_late_repeat_revives_no_timeout,
     cr_assert_eq(apply_with_key(c, "opened").reason, REASON_SUCCESS);
     cr_assert_eq(cancel("shop").reason, REASON_SUCCESS);
     outlive_keys();
-    cr_assert_eq(apply_with_key(c, "opened").duplicate, has_level);
-    cr_assert_eq(pending_timeouts(), has_level ? 0 : 1);
+    cr_assert(apply_with_key(c, "opened").duplicate);
+    cr_assert_eq(pending_timeouts(), 0);
 }
 
-TEST_BOTH_SIDES(timeout_levels, an_empty_timeout_is_counted,
-                TIMEOUT_STATE_LEVEL)
+Test(timeout_levels, an_empty_timeout_is_counted, .init = open_previous,
+     .fini = world_close)
 {
     cr_assert_eq(cancel("shop").reason, unknown_name_reason());
-    cr_assert_eq(dropped_of(f, COUNTER_MESSAGES_DELAYED_EMPTY), has_level);
+    cr_assert_eq(dropped_of(f, COUNTER_MESSAGES_DELAYED_EMPTY), 1);
 }
 
-TEST_BOTH_SIDES(timeout_levels, a_cancel_by_another_login_is_reported,
-                TENANT_LEVEL)
+Test(timeout_levels, a_cancel_by_another_login_is_reported,
+     .init = open_previous, .fini = world_close)
 {
     struct tenant_mismatch pair;
     (void)apply(timeout_of("shop"));
     cr_assert_eq(cancel("billing").reason, unknown_name_reason());
-    cr_assert_eq(tenants_mismatch(f->m[0], f->at.stamp_ms, &pair), has_level);
+    cr_assert(tenants_mismatch(f->m[0], f->at.stamp_ms, &pair));
 }
 
 static void open_and_pay(const char *key)
@@ -118,42 +118,41 @@ static void open_and_pay(const char *key)
     cr_assert_eq(pending_timeouts(), 0);
 }
 
-static void repeat_first_payment(bool is_remembered)
+static void repeat_first_payment(void)
 {
     outlive_keys();
     (void)apply(timeout_of("shop"));
-    cr_assert_eq(pay("first").duplicate, is_remembered);
-    cr_assert_eq(pending_timeouts(), is_remembered ? 1 : 0);
+    cr_assert(pay("first").duplicate);
+    cr_assert_eq(pending_timeouts(), 1);
 }
 
-TEST_BOTH_SIDES(timeout_levels, a_reused_name_keeps_its_settlement,
-                REUSED_NAMES_LEVEL)
+Test(timeout_levels, a_reused_name_keeps_its_settlement, .init = open_previous,
+     .fini = world_close)
 {
     open_and_pay("first");
-    repeat_first_payment(has_level);
+    repeat_first_payment();
 }
 
-TEST_BOTH_SIDES(timeout_levels, a_reused_name_keeps_two_settlements,
-                REUSED_NAMES_LEVEL)
+Test(timeout_levels, a_reused_name_keeps_two_settlements, .init = open_previous,
+     .fini = world_close)
 {
     open_and_pay("first");
     open_and_pay("second");
-    repeat_first_payment(has_level);
+    repeat_first_payment();
 }
 
-TEST_BOTH_SIDES(timeout_levels, a_duplicate_reports_the_pending_timeout,
-                REUSED_NAMES_LEVEL)
+Test(timeout_levels, a_duplicate_reports_the_pending_timeout,
+     .init = open_previous, .fini = world_close)
 {
     open_and_pay("first");
     (void)apply(timeout_of("shop"));
     const struct machine_result result = pay("first");
     cr_assert(result.duplicate);
-    cr_assert_eq(result.timeout_state,
-                 has_level ? TIMEOUT_PENDING : TIMEOUT_NONE);
+    cr_assert_eq(result.timeout_state, TIMEOUT_PENDING);
 }
 
-TEST_BOTH_SIDES(timeout_levels, once_restarts_a_cancelled_cron_schedule,
-                REUSED_NAMES_LEVEL)
+Test(timeout_levels, once_restarts_a_cancelled_cron_schedule,
+     .init = open_previous, .fini = world_close)
 {
     struct buf cron = {0};
     cr_assert_null(cron_compile(&cron, bytes_str("@daily"), bytes_str(""),
@@ -163,15 +162,15 @@ TEST_BOTH_SIDES(timeout_levels, once_restarts_a_cancelled_cron_schedule,
     c.publish.naming.once = true;
     (void)apply(c);
     cr_assert_eq(cancel("shop").reason, REASON_SUCCESS);
-    cr_assert_eq(apply(c).duplicate, !has_level);
-    cr_assert_eq(pending_timeouts(), has_level ? 1 : 0);
+    cr_assert_not(apply(c).duplicate);
+    cr_assert_eq(pending_timeouts(), 1);
     buf_close(&cron);
 }
 
 /* The level moves the removal from before routing to after it. A tenant has a
  * name twice if two of its logins used that name before they joined. */
-TEST_BOTH_SIDES(timeout_levels, a_due_replacement_removes_one_timeout,
-                ADMITTED_JOB_LEVEL)
+Test(timeout_levels, a_due_replacement_removes_one_timeout,
+     .init = open_previous, .fini = world_close)
 {
     set_policy("declared=true");
     (void)apply(timeout_of("shop"));
@@ -189,8 +188,8 @@ TEST_BOTH_SIDES(timeout_levels, a_due_replacement_removes_one_timeout,
     cr_assert_eq(pending_timeouts(), 1);
 }
 
-TEST_BOTH_SIDES(timeout_levels, a_lone_login_gets_the_whole_bound,
-                LONE_LOGIN_LEVEL)
+Test(timeout_levels, a_lone_login_gets_the_whole_bound, .init = open_previous,
+     .fini = world_close)
 {
     set_limit("delayed_max", "10");
     set_limit(QUOTA_SHARE_SETTING, "50");
@@ -198,11 +197,11 @@ TEST_BOTH_SIDES(timeout_levels, a_lone_login_gets_the_whole_bound,
     for (unsigned i = 0; i < 11; i++) {
         (void)publish_job(i, "t/a", 1, DELAY_MS);
     }
-    cr_assert_eq(pending_timeouts(), has_level ? 10 : 5);
+    cr_assert_eq(pending_timeouts(), 10);
 }
 
-TEST_BOTH_SIDES(timeout_levels, the_limit_of_keys_follows_the_memory_for_names,
-                DEDUP_MEMORY_LEVEL)
+Test(timeout_levels, the_limit_of_keys_follows_the_memory_for_names,
+     .init = open_previous, .fini = world_close)
 {
     const unsigned small_limit = 100;
     set_limit("queue_memory_auto", "12000");
@@ -213,8 +212,7 @@ TEST_BOTH_SIDES(timeout_levels, the_limit_of_keys_follows_the_memory_for_names,
     for (unsigned n = 0; n <= small_limit; n++) {
         char key[16];
         (void)snprintf(key, sizeof key, "key%u", n);
-        cr_assert_eq(apply_with_key(c, key).refusal,
-                     has_level || n < small_limit ? STEP_OK : STEP_KEYS_FULL);
+        cr_assert_eq(apply_with_key(c, key).refusal, STEP_OK);
     }
 }
 
@@ -250,14 +248,14 @@ static void end_many_in_a_small_memory(void)
     fixture_forget(f);
 }
 
-TEST_BOTH_SIDES(timeout_levels, additional_names_use_spare_disk_space,
-                NAMES_ON_DISK_LEVEL)
+Test(timeout_levels, additional_names_use_spare_disk_space,
+     .init = open_previous, .fini = world_close)
 {
     end_many_in_a_small_memory();
-    cr_assert_eq(end_numbered(0), has_level ? TIMEOUT_CANCELLED : TIMEOUT_NONE);
+    cr_assert_eq(end_numbered(0), TIMEOUT_CANCELLED);
     cr_assert_eq(machine_next_expire(f->m[0]), MACHINE_NEVER);
     set_limit(ENDED_DISK_SETTING, "1");
-    cr_assert_eq(machine_next_expire(f->m[0]), has_level ? 0 : MACHINE_NEVER);
+    cr_assert_eq(machine_next_expire(f->m[0]), 0);
     fixture_expire(f);
     cr_assert_eq(machine_next_expire(f->m[0]), MACHINE_NEVER);
     cr_assert(ended_count() > 90 && ended_count() <= 100);
@@ -265,15 +263,16 @@ TEST_BOTH_SIDES(timeout_levels, additional_names_use_spare_disk_space,
     cr_assert_eq(end_numbered(1), TIMEOUT_NONE);
 }
 
-TEST_BOTH_SIDES(timeout_levels, an_explicit_limit_has_no_additional_names,
-                NAMES_ON_DISK_LEVEL)
+Test(timeout_levels, an_explicit_limit_has_no_additional_names,
+     .init = open_previous, .fini = world_close)
 {
     set_limit("ended_max", "50");
     end_many_in_a_small_memory();
     cr_assert(ended_count() > 40 && ended_count() <= 50);
 }
 
-Test(timeout_levels, an_end_keeps_its_answer_when_digests_become_wide)
+Test(timeout_levels, an_end_keeps_its_answer_when_digests_become_wide,
+     RISES_FROM_OLD_LEVEL)
 {
     ONLY_BELOW(NAMES_ON_DISK_LEVEL);
     open_at_level(NAMES_ON_DISK_LEVEL - 1);
