@@ -7,9 +7,8 @@
 #include "cluster/pressure_policy.h"
 
 #define MEASURE_MS 100u
-/* Another program is filling the disk if it took this much so recently. */
-#define CONTESTED_BYTES ((uint64_t)1 << 20)
-#define CONTESTED_MS    1000u
+/* Less than this may be the file system's own bookkeeping. */
+#define CONTESTED_BYTES ((uint64_t)256 << 10)
 
 void cluster_measure_state(struct cluster *c, struct tables *state)
 {
@@ -35,19 +34,18 @@ static void measure_disks(struct cluster *c)
     entry_log_usage(c->log, &u->log.file, &u->log.used);
 }
 
-/* A write of this node that fails for lack of space ends the waiting. */
-static void watch_others(struct cluster *c, uint64_t now_ms)
+/* A program that has taken space from a nearly full disk may take more at any
+ * time. It is quiet only because nothing is free. */
+static void watch_others(struct cluster *c)
 {
     struct cluster_pressure *p = &c->pressure;
     struct space_usage *u = &p->usage;
     uint64_t ours_or_free =
         u->state.disk_free + u->state.allocated + u->log.allocated + u->ballast;
-    if (ours_or_free + CONTESTED_BYTES < p->ours_or_free) {
-        p->contested_ms = now_ms + CONTESTED_MS;
-    }
+    bool is_taken = ours_or_free + CONTESTED_BYTES < p->ours_or_free;
     p->ours_or_free = ours_or_free;
-    u->contested = now_ms < p->contested_ms && !p->state_full &&
-                   !log_writer_full(c->writer);
+    u->contested = (u->contested || is_taken) &&
+                   u->state.disk_free < p->verdict.reserve / 2;
 }
 
 static void log_disk_change(const struct cluster *c, bool low)
@@ -71,6 +69,7 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     bool was_low = p->verdict.low;
     p->usage.pending = core_bytes_since_checkpoint(c->core);
     p->usage.state_full = p->state_full;
+    p->usage.log_full = log_writer_full(c->writer);
     p->verdict = space_assess(&p->usage, was_low);
     pressure_steer_log(c->core, &p->verdict, &p->reclaim_ms, now_ms);
     if (p->verdict.low != was_low) {
@@ -89,7 +88,7 @@ static void decide(struct cluster *c)
         .busy = p->busy,
         .behind = p->behind,
         .state_full = p->state_full,
-        .log_full = log_writer_full(c->writer),
+        .log_full = p->usage.log_full,
         .log_stuck = cluster_full(c),
     };
     struct pressure_decision d = pressure_decide(c->core, &p->verdict, &sample);
@@ -119,7 +118,7 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
         p->measure_ms = now_ms + MEASURE_MS;
         measure_disks(c);
         cluster_measure_store(c);
-        watch_others(c, now_ms);
+        watch_others(c);
     }
     assess_disk(c, now_ms);
     if (measures) {

@@ -21,6 +21,8 @@
  * again when it is consumed. */
 #define BALLAST_AMPLE  ((uint64_t)64 << 20)
 #define BALLAST_FACTOR 8u
+/* It returns to the file system in so many steps of the reserve. */
+#define BALLAST_STEPS 32U
 
 /* A staged snapshot needs as much again; the rest is for the log. */
 #define BACKLOG_PERCENT   40u
@@ -81,13 +83,13 @@ uint64_t space_reserve(uint64_t capacity)
 
 /* The largest size that the store's file can reach. */
 static uint64_t file_limit(const struct space_store *s,
-                           const struct space_usage *u)
+                           const struct space_usage *u, uint64_t ballast)
 {
     uint64_t map_limit = s->file > u->map_size ? s->file : u->map_size;
     return s->disk_size == 0
                ? map_limit
                : min_u64(map_limit, max_u64(s->file, s->allocated) +
-                                        s->disk_free + u->ballast);
+                                        s->disk_free + ballast);
 }
 
 /* The space to set aside. It doubles with the data, up to the reserve. */
@@ -103,15 +105,18 @@ static uint64_t emergency_bytes(const struct space_usage *u, uint64_t reserve)
     return data < BALLAST_FROM ? 0 : min_u64(size, reserve);
 }
 
-/* The file is released in one piece when the disk is nearly full, or earlier
- * for a snapshot that is being staged, and returns only with ample space. */
+/* On a nearly full disk, the file is released step by step, unless another
+ * program would take that space. A snapshot that is being staged gets all of
+ * it. It returns only with ample space. */
 static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
 {
     if (u->receiving && u->state.disk_free < 2 * reserve) {
         return 0;
     }
     if (u->state.disk_free < reserve / 2) {
-        return u->contested ? u->ballast : 0;
+        return u->contested && !u->log_full
+                   ? u->ballast
+                   : saturating_sub(u->ballast, reserve / BALLAST_STEPS);
     }
     uint64_t size = emergency_bytes(u, reserve);
     return u->state.disk_free < reserve + size ? u->ballast
@@ -129,12 +134,12 @@ static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
 {
     uint64_t size = emergency_bytes(u, v->reserve);
     uint64_t log = min_u64(size / 4, LOG_RESERVE_MAX);
-    uint64_t state = size / 2;
+    uint64_t state =
+        max_u64(size / 2, u->contested ? min_u64(2 * u->pending, size) : 0);
     uint64_t missing =
         missing_headroom(&u->log, log) + missing_headroom(&u->state, state);
     bool fits = u->state.disk_free >= v->reserve / 2 + missing;
-    if (!u->receiving &&
-        (fits || saturating_sub(u->ballast, v->ballast) > missing)) {
+    if (!u->receiving && (fits || (u->contested && u->ballast > 0))) {
         v->log_headroom = log;
         v->state_headroom = state;
     }
@@ -166,7 +171,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     v.ballast = ballast_for(u, v.reserve);
     plan_headroom(u, &v);
     uint64_t unpinned_room =
-        saturating_sub(file_limit(&u->state, u), u->state.used);
+        saturating_sub(file_limit(&u->state, u, u->ballast), u->state.used);
     v.room = saturating_sub(unpinned_room, u->pinned);
     v.unpin = must_unpin(u, v.room, v.reserve);
     uint64_t reach = u->state.disk_size == 0
@@ -174,7 +179,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
                          : min_u64(v.capacity, u->own + u->state.disk_free);
     v.usable = max_u64(saturating_sub(reach, v.reserve), 1);
 
-    uint64_t log_limit = file_limit(&u->log, u);
+    uint64_t log_limit = file_limit(&u->log, u, u->contested ? 0 : u->ballast);
     uint64_t log_reserve = min_u64(v.reserve / 2, LOG_RESERVE_MAX);
     uint64_t log_room = saturating_sub(log_limit, u->log.used);
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);

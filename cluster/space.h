@@ -32,6 +32,7 @@ struct space_usage {
     uint64_t own;    /* what this node's files take on the state's disk */
     bool receiving;  /* a snapshot is being staged beside the state */
     bool state_full; /* the checkpoint has failed for lack of space */
+    bool log_full;   /* so has a write of the log */
 };
 
 struct space_verdict {

@@ -28,6 +28,7 @@ release_packages=(python3-pip nodejs default-jdk-headless maven)
 test_packages=(ninja-build ccache lld libcriterion-dev libjwt-dev procps python3-jsonschema
     python3-paho-mqtt python3-requests nodejs)
 ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml shellcheck systemd
+    btrfs-progs
     systemd-container man-db valgrind python3-psycopg python3-pip python3-venv libpaho-mqtt-dev
     node-mqtt libmqtt-client-java default-jdk-headless golang-go
     golang-github-eclipse-paho.mqtt.golang-dev chromium chromium-driver python3-selenium clang

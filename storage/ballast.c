@@ -9,6 +9,7 @@
 #include "storage/dir.h"
 #include "storage/env.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -16,6 +17,8 @@
 #include <unistd.h>
 
 #define RETRY_MS 10000u
+/* Another program can win at most this much when blocks change their file. */
+#define STEP_BYTES (UINT64_C(1) << 20)
 
 struct headroom {
     char *path;
@@ -31,22 +34,44 @@ struct ballast {
     struct inbox_item resize, stop;
     bool stopping; /* the thread's */
     _Atomic bool resizing;
-    _Atomic uint64_t size;
     /* The helper thread's while `resizing`. */
     struct ballast_plan plan;
     struct headroom log, state;
-    uint64_t retry_ms;
+    uint64_t file_retry_ms, headroom_retry_ms;
 };
 
-static bool allocate(const char *path, uint64_t bytes)
+/* A copy of the directory may have made the file sparse, and fallocate(2) on
+ * ZFS succeeds without reserving a block. */
+uint64_t ballast_size(const struct ballast *b)
 {
-    int fd = descriptors_open(path, O_WRONLY | O_CREAT | O_NOFOLLOW);
+    struct stat st;
+    return stat(b->path, &st) == 0
+               ? min_u64((uint64_t)st.st_blocks * 512, (uint64_t)st.st_size)
+               : 0;
+}
+
+static void shrink(const struct ballast *b, uint64_t bytes)
+{
+    if (bytes == 0 || truncate(b->path, (off_t)bytes) != 0) {
+        (void)unlink(b->path); /* it may not exist */
+    }
+}
+
+/* A failure leaves the file as large as it was. */
+static bool grow(const struct ballast *b, uint64_t bytes)
+{
+    uint64_t before = ballast_size(b);
+    int fd = descriptors_open(b->path, O_WRONLY | O_CREAT | O_NOFOLLOW);
     if (fd < 0) {
         return false;
     }
     bool ok = ftruncate(fd, (off_t)bytes) == 0 &&
-              fallocate(fd, 0, 0, (off_t)bytes) == 0;
+              fallocate(fd, 0, 0, (off_t)bytes) == 0 &&
+              ballast_size(b) >= bytes;
     (void)close(fd); /* it holds no data */
+    if (!ok) {
+        shrink(b, before);
+    }
     return ok;
 }
 
@@ -58,7 +83,32 @@ static bool is_short(const struct headroom *h, uint64_t bytes)
             h->end < (uint64_t)st.st_size + bytes / 4 * 3);
 }
 
-static bool renew(struct headroom *h, uint64_t bytes)
+static bool allocate(struct headroom *h, int fd, uint64_t end)
+{
+    bool ok = fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)h->end,
+                        (off_t)(end - h->end)) == 0;
+    h->end = ok ? end : h->end;
+    return ok;
+}
+
+/* On a full disk, the blocks come from the ballast file, one step at a time. */
+static bool allocate_from_file(const struct ballast *b, struct headroom *h,
+                               int fd, uint64_t end)
+{
+    while (h->end < end) {
+        if (allocate(h, fd, min_u64(h->end + STEP_BYTES, end))) {
+            continue;
+        }
+        uint64_t size = errno == ENOSPC ? ballast_size(b) : 0;
+        if (size == 0) {
+            return false;
+        }
+        shrink(b, saturating_sub(size, STEP_BYTES));
+    }
+    return true;
+}
+
+static bool renew(const struct ballast *b, struct headroom *h, uint64_t bytes)
 {
     if (!is_short(h, bytes)) {
         return true;
@@ -68,33 +118,41 @@ static bool renew(struct headroom *h, uint64_t bytes)
         return false;
     }
     struct stat st;
-    bool ok = fstat(fd, &st) == 0 &&
-              fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, (off_t)bytes) == 0;
-    (void)close(fd); /* nothing was written to it */
+    bool ok = fstat(fd, &st) == 0;
     if (ok) {
+        uint64_t size = (uint64_t)st.st_size;
+        h->end = st.st_ino == h->inode ? max_u64(h->end, size) : size;
         h->inode = st.st_ino;
-        h->end = (uint64_t)st.st_size + bytes;
+        ok = h->end >= size + bytes || allocate(h, fd, size + bytes) ||
+             allocate_from_file(b, h, fd, size + bytes);
     }
+    (void)close(fd); /* nothing was written to it */
     return ok;
+}
+
+static uint64_t retry_ms_after(bool ok)
+{
+    return ok ? 0 : clock_mono_ms() + RETRY_MS;
+}
+
+static bool may_grow(const struct ballast *b, uint64_t bytes)
+{
+    return bytes > ballast_size(b) && clock_mono_ms() >= b->file_retry_ms;
 }
 
 /* In the order of need: without the log, no consumer can acknowledge. */
 static void resize(struct ballast *b)
 {
-    uint64_t size = b->plan.file;
-    if (size == 0) {
-        (void)unlink(b->path); /* it may not exist */
-        b->size = 0;
+    bool grows = may_grow(b, b->plan.file);
+    if (b->plan.file < ballast_size(b)) {
+        shrink(b, b->plan.file);
     }
-    bool ok = renew(&b->log, b->plan.log_headroom);
-    ok &= renew(&b->state, b->plan.state_headroom);
-    if (size > 0 && size != b->size && !allocate(b->path, size)) {
-        (void)unlink(b->path);
-        size = 0;
-        ok = false;
+    bool ok = renew(b, &b->log, b->plan.log_headroom);
+    ok &= renew(b, &b->state, b->plan.state_headroom);
+    b->headroom_retry_ms = retry_ms_after(ok);
+    if (grows) {
+        b->file_retry_ms = retry_ms_after(grow(b, b->plan.file));
     }
-    b->retry_ms = ok ? 0 : clock_mono_ms() + RETRY_MS;
-    b->size = size;
     b->resizing = false;
 }
 
@@ -116,22 +174,12 @@ static void run(void *arg)
     }
 }
 
-static uint64_t allocated_bytes(const struct stat *st)
-{
-    return (uint64_t)st->st_blocks * 512;
-}
-
 struct ballast *ballast_open(const char *directory)
 {
     struct ballast *b = mem_zalloc(1, sizeof *b);
     b->log.path = mem_printf("%s/log/" ENV_DATA_FILE, directory);
     b->state.path = mem_printf("%s/state/" ENV_DATA_FILE, directory);
     b->path = mem_printf("%s/" BALLAST_FILE, directory);
-    struct stat st;
-    if (stat(b->path, &st) == 0) {
-        /* A copy of the directory may have made it sparse. */
-        b->size = min_u64(allocated_bytes(&st), (uint64_t)st.st_size);
-    }
     b->jobs = inbox_create(NULL, on_job, b);
     b->thread = thread_start("ballast", run, b);
     return b;
@@ -139,12 +187,10 @@ struct ballast *ballast_open(const char *directory)
 
 static bool has_work(const struct ballast *b, struct ballast_plan plan)
 {
-    if (plan.file < b->size) {
-        return true;
-    }
-    return clock_mono_ms() >= b->retry_ms &&
-           (plan.file > b->size || is_short(&b->log, plan.log_headroom) ||
-            is_short(&b->state, plan.state_headroom));
+    return plan.file < ballast_size(b) || may_grow(b, plan.file) ||
+           (clock_mono_ms() >= b->headroom_retry_ms &&
+            (is_short(&b->log, plan.log_headroom) ||
+             is_short(&b->state, plan.state_headroom)));
 }
 
 void ballast_resize(struct ballast *b, struct ballast_plan plan)
@@ -177,14 +223,6 @@ void ballast_release(const char *directory)
     mem_free(path);
     release_headroom(directory, "log");
     release_headroom(directory, "state");
-}
-
-uint64_t ballast_size(const struct ballast *b)
-{
-    struct stat st;
-    return b->resizing && stat(b->path, &st) == 0
-               ? max_u64(allocated_bytes(&st), b->size)
-               : b->size;
 }
 
 void ballast_close(struct ballast *b)

@@ -1,7 +1,8 @@
 /* Disk space that is held for an emergency, because consuming messages and
  * deleting from LMDB need some too. The log and the state each get headroom:
  * blocks beyond the end of the data file, which no other file can take. The
- * ballast file holds more, which can be returned to the file system.
+ * ballast file holds more. It renews the headroom when the disk is full, or
+ * returns to the file system.
  * Owner: one thread. The file system is changed on a helper thread. */
 #ifndef STORAGE_BALLAST_H
 #define STORAGE_BALLAST_H
@@ -23,7 +24,7 @@ struct ballast_plan {
 struct ballast *ballast_open(const char *directory);
 /* Waits for a resize, and keeps the file. NULL is allowed. */
 void ballast_close(struct ballast *b);
-/* Bytes that the file holds, also while it grows, and 0 once it is removed. */
+/* Bytes of the blocks that the file really has now. */
 uint64_t ballast_size(const struct ballast *b);
 /* Starts to carry out the plan, unless an earlier one still runs. Headroom is
  * renewed when a quarter of it is used. Best effort: after a failure, or on a

@@ -7,10 +7,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -70,6 +72,31 @@ bool dir_is_locked(const char *path)
         (void)close(fd); /* read only */
     }
     return rc == ERR_BUSY;
+}
+
+bool dir_write_in_place(int dir_fd)
+{
+    int flags = 0;
+    if (ioctl(dir_fd, FS_IOC_GETFLAGS, &flags) != 0) {
+        return false;
+    }
+    flags |= FS_NOCOW_FL;
+    return ioctl(dir_fd, FS_IOC_SETFLAGS, &flags) == 0 &&
+           ioctl(dir_fd, FS_IOC_GETFLAGS, &flags) == 0 &&
+           (flags & FS_NOCOW_FL) != 0;
+}
+
+bool dir_file_is_copied(int dir_fd, const char *name)
+{
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    int flags = 0;
+    bool is_copied =
+        ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_NOCOW_FL) == 0;
+    (void)close(fd); /* read only */
+    return is_copied;
 }
 
 static char *mark_name(const char *path)

@@ -13,6 +13,11 @@ bool dir_exists(const char *path);
  * another one has it. */
 int dir_lock(const char *path, int *fd);
 bool dir_is_locked(const char *path);
+/* Turns off copy-on-write for the directory's new files, as `chattr +C` does.
+ * False on a file system without that attribute, which is any but btrfs. */
+bool dir_write_in_place(int dir_fd);
+/* After that has succeeded: does this file exist, and lack the attribute? */
+bool dir_file_is_copied(int dir_fd, const char *name);
 /* Removes `path` with the files in it (no directories in it); missing is no
  * error. */
 int dir_remove(const char *path);

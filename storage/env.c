@@ -338,6 +338,28 @@ static int allocate_lock_file(int dir_fd)
     return is_full ? ERR_NOSPACE : 0;
 }
 
+/* With copy-on-write, overwriting a block needs free space too. A full disk
+ * would then give SIGBUS in the lock file, and stop consumers. Only new files
+ * can be exempted, and the lock file holds nothing while the store is closed.
+ */
+static void avoid_copy_on_write(const struct env *e)
+{
+    if (!dir_write_in_place(e->lock_fd)) {
+        return;
+    }
+    if (dir_file_is_copied(e->lock_fd, LOCK_FILE)) {
+        (void)unlinkat(e->lock_fd, LOCK_FILE, 0);
+    }
+    if (dir_file_is_copied(e->lock_fd, ENV_DATA_FILE)) {
+        log_warning("storage",
+                    "%s uses copy-on-write, so consumers can stop when the "
+                    "disk is full; stop the node, run chattr +C on a new "
+                    "directory, copy the data directory's contents into it "
+                    "with cp -a --reflink=never, and let it replace the old one",
+                    e->file);
+    }
+}
+
 /* LMDB syncs its file, but not the entries that lead to it. */
 static int sync_entries(const struct env_options *opt)
 {
@@ -476,6 +498,7 @@ static int open_steps(struct env *e, const struct env_options *opt, char *error)
         return rc;
     }
     (void)unlinkat(e->lock_fd, ENV_COPY_FILE, 0);
+    avoid_copy_on_write(e);
     rc = allocate_lock_file(e->lock_fd);
     if (rc != 0) {
         env_explain(error, opt, rc, "allocate the lock file");

@@ -11,7 +11,8 @@
  * ends each commit with one.
  *
  * With FAULTY_DISK_FALLOCATE, fallocate() takes its blocks at once, and returns
- * a second later.
+ * a second later. With FAULTY_DISK_NO_RESERVE, it succeeds and takes no block,
+ * as on ZFS.
  *
  * The optional directory FAULTY_DISK_UNDO gets an undo log for each journal
  * file, under that file's name. It has the bytes that were overwritten since
@@ -37,7 +38,7 @@ struct disk {
 };
 static const volatile struct disk *disk;
 static _Atomic int64_t *log_time_ns;
-static int delays_dsync, delays_fallocate;
+static int delays_dsync, delays_fallocate, reserves_nothing;
 static const char *undo_directory;
 
 static void *map_file(const char *path, size_t size)
@@ -58,6 +59,7 @@ static __attribute__((constructor)) void open_disk(void)
     disk = map_file(getenv("FAULTY_DISK"), sizeof *disk);
     delays_dsync = getenv("FAULTY_DISK_DSYNC") != NULL;
     delays_fallocate = getenv("FAULTY_DISK_FALLOCATE") != NULL;
+    reserves_nothing = getenv("FAULTY_DISK_NO_RESERVE") != NULL;
     const char *path = getenv("FAULTY_DISK_LOG_TIME");
     if (path != NULL) {
         log_time_ns = map_file(path, sizeof *log_time_ns);
@@ -245,6 +247,10 @@ int msync(void *p, size_t len, int flags)
 
 int fallocate(int fd, int mode, off_t at, off_t len)
 {
+    struct stat st;
+    if (reserves_nothing && fstat(fd, &st) == 0) {
+        return mode == 0 && st.st_size < at + len ? ftruncate(fd, at + len) : 0;
+    }
     int result = REAL(fallocate)(fd, mode, at, len);
     if (delays_fallocate && result == 0) {
         (void)sleep(1);

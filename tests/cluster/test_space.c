@@ -109,10 +109,12 @@ Test(space, the_ballast_grows_with_the_state_and_goes_when_the_disk_is_full)
     cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
     u.ballast = SPACE_RESERVE_MAX;
     u.state.disk_free = 0;
-    cr_assert_eq(space_assess(&u, false).ballast, 0);
+    cr_assert_eq(space_assess(&u, false).ballast, MIB(248), "one step");
     cr_assert_eq(space_assess(&u, false).room, SPACE_RESERVE_MAX);
     u.contested = true;
     cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
+    u.log_full = true;
+    cr_assert_eq(space_assess(&u, false).ballast, MIB(248));
     u.ballast = 0;
     u.state.disk_free = SPACE_RESERVE_MAX;
     cr_assert_eq(space_assess(&u, true).ballast, 0, "it does not flap");
@@ -150,6 +152,7 @@ Test(space, headroom_comes_early_and_never_takes_the_last_free_space)
     v = space_assess(&u, false);
     cr_assert(v.log_headroom == 0 && v.state_headroom == 0);
     u.ballast = SPACE_RESERVE_MAX;
+    u.contested = true;
     cr_assert_eq(space_assess(&u, false).log_headroom, MIB(16));
     u.receiving = true;
     cr_assert_eq(space_assess(&u, false).state_headroom, 0);

@@ -208,7 +208,8 @@ class BallastTest(unittest.TestCase):
             topics = ["kept/%d/%d" % (batch, i) for i in range(WINDOW)]
             accepted += WINDOW - publish_each(p, topics, LARGE, retain=True)
             time.sleep(0.03)
-        self.assertFalse(os.path.exists(data(self.node, "ballast")))
+        ballast = data(self.node, "ballast")
+        self.assertFalse(os.path.exists(ballast) and os.path.getsize(ballast) > 48 * MIB)
         self.assertLess(accepted * len(LARGE), room - 32 * MIB, "half of the reserve is gone")
 
 

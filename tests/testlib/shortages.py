@@ -29,7 +29,7 @@ def take_all_but(node, free_bytes):
 
 
 def fill_disks(nodes):
-    """Another program takes nearly all free space, and then what the ballast file frees."""
+    """Another program takes nearly all free space, and then the blocks of the ballast file."""
     def has_ballast(node):
         return os.path.exists(data(node, "ballast"))
 
@@ -39,6 +39,8 @@ def fill_disks(nodes):
     def fill():
         is_done = all(is_full(node) and not has_ballast(node) for node in nodes)
         for node in nodes:
+            take_all_but(node, 8 * MIB)
+            pathlib.Path(data(node, "ballast")).unlink(missing_ok=True)
             take_all_but(node, 8 * MIB)
         return is_done
 
