@@ -17,11 +17,6 @@
 /* The same for the ended names, which take less than half as much on disk. */
 #define NAMES_MEMORY_DIVISOR 10U
 #define NAMES_DISK_DIVISOR   2U
-/* Additional names may take this part of what the rest of the state leaves of
- * the disk bound. The remainder gives them time to make way. */
-#define NAMES_SPARE_DIVISOR 2U
-/* Their space changes only by more than this part. */
-#define NAMES_NOISE_DIVISOR 8U
 /* A ZFS dataset changes its size all the time. */
 #define CEILING_NOISE_DIVISOR 32U
 
@@ -131,22 +126,13 @@ static uint64_t next_names(const struct bounds *old, uint64_t disk,
                    names_bound(majority_memory(f), disk));
 }
 
-/* It is at least 1. On a large disk, it stays at twice what the memory can
- * index, and so needs no further proposals. */
-static uint64_t next_names_disk(uint64_t old, uint64_t names_memory,
-                                const struct bound_facts *f)
+/* It is at least 1, and at most twice what the memory can index. */
+static uint64_t names_disk_bound(uint64_t names_memory, uint64_t disk)
 {
-    if (f->least_usable == 0) {
-        return old;
-    }
-    uint64_t bound = space_backlog_bound(f->least_storage, f->least_usable);
-    uint64_t spare = saturating_sub(bound, f->other_pages);
     uint64_t indexed = names_memory / ENDED_NAME_MEMORY_BYTES;
-    uint64_t now = min_u64(spare / NAMES_SPARE_DIVISOR,
-                           2 * indexed * ENDED_NAME_DISK_BYTES);
-    now = max_u64(now / MIB * MIB, 1);
-    uint64_t change = now > old ? now - old : old - now;
-    return change > old / NAMES_NOISE_DIVISOR ? now : old;
+    uint64_t bytes = min_u64(disk / NAMES_DISK_DIVISOR,
+                             2 * indexed * ENDED_NAME_DISK_BYTES);
+    return max_u64(bytes / MIB * MIB, 1);
 }
 
 struct bounds bounds_next(const struct bounds *old, const struct bound_facts *f)
@@ -166,8 +152,7 @@ struct bounds bounds_next(const struct bounds *old, const struct bound_facts *f)
     return (struct bounds){.disk = disk,
                            .heads = heads_bound(f->least_memory, disk),
                            .names = names,
-                           .names_disk =
-                               next_names_disk(old->names_disk, names, f),
+                           .names_disk = names_disk_bound(names, disk),
                            .keys = names_bound(f->least_memory, disk),
                            .ceiling = next_ceiling(old->ceiling, f),
                            .fitted = fitted | newcomers};

@@ -7,8 +7,8 @@
  *
  * A lower limit of ended names forgets names, so one node's memory does not
  * lower it. The other limits delete nothing, and follow the smallest voter.
- * Additional names (ground/ended/ended.h) must never fill a disk, so their
- * space does follow what the fullest node has left.
+ * The names' disk space (ground/ended/ended.h) follows the disk bound, so no
+ * shortage forgets a name.
  *
  * Sizes are in bytes, and 0 stands for unknown. Sets of nodes have one bit per
  * id. Pure. */
@@ -43,9 +43,6 @@ struct bound_facts {
     uint64_t least_storage, least_memory;
     uint64_t usable; /* a majority has at least this much */
     uint64_t stored; /* all data */
-    /* What the state can use on the fullest node, also if that is no voter. */
-    uint64_t least_usable;
-    uint64_t other_pages; /* of the leader's state, without the ended names */
     /* Would this disk bound delete a message? */
     bool (*deletes)(const void *ctx, uint64_t disk);
     const void *ctx;

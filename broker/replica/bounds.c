@@ -13,8 +13,6 @@
 #include <stdio.h>
 
 #define REVIEW_INTERVAL_MS 1000U
-/* See space_verdict.log_budget. */
-#define LOG_SPACE_DIVISOR 4U
 
 #define DISK_SETTING    "queue_disk_auto"
 #define HEADS_SETTING   "queue_memory_auto"
@@ -59,7 +57,6 @@ void replica_bounds_measure(struct replica *r, const struct tables_view *view)
     for (unsigned table = 0; table < ROW_TABLES; table++) {
         r->bounds.state_pages += tables_view_bytes(view, (uint8_t)table);
     }
-    r->bounds.name_pages = tables_view_bytes(view, ROW_ENDED);
 }
 
 bool replica_bounds_hold_timeouts(struct replica *r)
@@ -84,16 +81,6 @@ static bool deletes(const void *machine, uint64_t disk)
     return f.letter_bytes > 0 || f.stream_bytes > 0;
 }
 
-/* A node's usable space includes its log, which is about as large as here, but
- * within its own budget. */
-static uint64_t least_for_state(const struct replica *r,
-                                const struct cluster_disk *disk)
-{
-    uint64_t least = cluster_stores(r->cluster)->usable_least;
-    uint64_t log = saturating_sub(disk->used, r->bounds.state_pages);
-    return least - min_u64(log, least / LOG_SPACE_DIVISOR);
-}
-
 /* False if too little is known. A new leader waits until a majority has
  * reported its free space. */
 static bool gather(struct replica *r, struct bound_facts *out)
@@ -108,8 +95,6 @@ static bool gather(struct replica *r, struct bound_facts *out)
         .least_memory = status.memory_capacity,
         .usable = stores->usable_min,
         .stored = space_stored_bytes(r->machine),
-        .least_usable = least_for_state(r, &status.disk),
-        .other_pages = r->bounds.state_pages - r->bounds.name_pages,
         .deletes = deletes,
         .ctx = r->machine};
     CLUSTER_FOREACH_NODE (id, stores->voters) {
@@ -223,7 +208,6 @@ void replica_bounds_lead(struct replica *r, uint64_t now_ms)
     const struct bounds old = {
         .disk = settings_number(m, DISK_SETTING),
         .names = settings_number(m, ENDED_MEMORY_SETTING),
-        .names_disk = settings_number(m, ENDED_DISK_SETTING),
         .ceiling = settings_number(m, CEILING_SETTING),
         .fitted = settings_number(m, FITTED_SETTING)};
     const struct bounds next = bounds_next(&old, &facts);

@@ -16,7 +16,7 @@ struct replica_bounds {
     uint64_t departed;              /* since the last review */
     bool is_full;                   /* the leader has found the disks full */
     uint64_t backlogs_max; /* while they are, no time-out fires above this */
-    uint64_t state_pages, name_pages; /* bytes, as of the last checkpoint */
+    uint64_t state_pages;  /* bytes, as of the last checkpoint */
     unsigned in_flight;
 };
 

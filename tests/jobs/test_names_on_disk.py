@@ -1,4 +1,4 @@
-"""Ended names are read from the disk, and those beyond max_ended_names give way to other data."""
+"""Ended names are read from the disk, and no shortage of space forgets one."""
 import os
 import re
 import shutil
@@ -10,7 +10,6 @@ import mqtt
 from ctl import ctl
 from harness import Cluster, wait_until
 from test_disk_bounds import LARGE, MIB, REVIEW_S, gauge, publish_each, publisher, take_space
-from test_disk_shortage import alarm, await_alarm
 from test_storage import daemon, data, small_disk
 from testlib.control_case import PATIENCE_S
 from testlib.incident import wait_logged, wait_whole
@@ -119,47 +118,25 @@ class SpaceTest(unittest.TestCase):
         self.assertTrue(is_remembered(node, 0))
         return limit, count
 
-    def assert_gives_way(self, node, limit, count):
-        wait_until(lambda: gauge(node, "ended_names") <= limit, PATIENCE_S, "the names give way")
-        await_alarm(node, "ended_names_horizon", "add disk space")
-        self.assertEqual(gauge(node, "ended_names_limit"), limit)
-        self.assertTrue(is_remembered(node, count - limit + 64))
-        self.assertFalse(is_remembered(node, 1))
+    def assert_keeps(self, node, count):
+        time.sleep(2 * REVIEW_S)
+        self.assertEqual(gauge(node, "ended_names"), count)
+        self.assertTrue(is_remembered(node, 0))
 
-    def test_additional_names_give_way_to_a_backlog(self):
+    def test_a_backlog_costs_no_name(self):
         node, = self.start(1).nodes
         ctl(node, "groups", "set", "$queue/jobs", "declared=true")
-        limit, count = self.exceed_limit(node)
+        _, count = self.exceed_limit(node)
         jobs = gauge(node, "backlog_disk_limit_bytes") * 8 // 10 // len(LARGE)
         self.assertEqual(publish_each(publisher(node), ["jobs"] * jobs, LARGE), 0)
-        self.assert_gives_way(node, limit, count)
+        self.assert_keeps(node, count)
 
-    def test_a_small_change_on_a_large_disk_costs_a_small_node_no_name(self):
-        cluster = self.start(3, (16384, 16384, 256))
-        large = cluster.nodes[0]
-        cluster.leader().api("/api/v5/cluster/transfer", "POST", {"id": large.number})
-        wait_until(large.is_leader, PATIENCE_S, "a large node leads")
-        _, count = self.exceed_limit(large)
-        take_space(large, 240)
-        time.sleep(2 * REVIEW_S)
-        self.assertEqual(gauge(large, "ended_names"), count)
-
-    def test_additional_names_give_way_before_another_program_fills_one_disk(self):
+    def test_a_follower_with_little_free_space_costs_no_name(self):
         cluster = self.start(3)
         leader, follower = cluster.leader(), cluster.followers()[0]
-        limit, count = self.exceed_limit(leader)
-        with open(data(follower, "other"), "wb") as other:
-            for megabytes in range(32, 256, 8):
-                os.posix_fallocate(other.fileno(), 0, megabytes * MIB)
-                time.sleep(REVIEW_S)
-                if gauge(leader, "ended_names") <= limit:
-                    break
-        self.assertGreater(megabytes, 32, "at first there is room")
-        self.assert_gives_way(leader, limit, count)
-        self.assertIsNone(alarm(follower, "disk_full"))
-        os.unlink(other.name)
-        wait_until(lambda: gauge(leader, "ended_names_capacity") > count, PATIENCE_S,
-                   "the space is granted again")
+        _, count = self.exceed_limit(leader)
+        take_space(follower, shutil.disk_usage(data(follower)).free // MIB - 30)
+        self.assert_keeps(leader, count)
 
 
 if __name__ == "__main__":

@@ -12,10 +12,9 @@ uint64_t space_stored_bytes(const struct machine *m)
 {
     struct backlog_status status;
     backlog_status(m, &status);
-    /* Additional names give way to everything else. */
-    uint64_t names = min_u64(status.ended_names, status.ended_max);
     return quota_total(m->quotas, QUOTA_DISK, NULL) + status.memory_bytes +
-           names * ENDED_NAME_BYTES + status.dedup_keys * DEDUP_KEY_BYTES;
+           status.ended_names * ENDED_NAME_BYTES +
+           status.dedup_keys * DEDUP_KEY_BYTES;
 }
 
 uint64_t space_resident_bytes(const struct machine *m)

@@ -225,35 +225,22 @@ Test(bound_rules, only_a_majority_lowers_the_memory_for_names)
     cr_assert_eq(bounds.names, MIB(20));
 }
 
-static uint64_t names_disk_mib(unsigned least_usable_mib, unsigned other_mib)
-{
-    facts.least_usable = MIB(least_usable_mib);
-    facts.other_pages = MIB(other_mib);
-    (void)review();
-    cr_assert_neq(bounds.names_disk, 0, "0 would keep the stored value");
-    return bounds.names_disk >> 20U;
-}
-
-Test(bound_rules, additional_names_get_half_of_what_the_fullest_node_has_left)
+Test(bound_rules, the_space_for_names_does_not_follow_the_free_space)
 {
     found(512, 400);
-    cr_assert_eq(names_disk_mib(384, 0), LARGE / 2 >> 20U);
-    uint64_t names = bounds.names;
-    cr_assert_eq(names_disk_mib(384, 10), LARGE / 2 >> 20U, "a small change");
-    cr_assert_eq(names_disk_mib(384, 113), 20, "the other data grows");
-    cr_assert_eq(names_disk_mib(384, 200), 0);
-    cr_assert_eq(names_disk_mib(100, 0), 20, "another program takes space");
-    cr_assert_eq(names_disk_mib(0, 0), 20, "no node has reported");
-    cr_assert_eq(bounds.names, names, "the basic limit stays");
+    cr_assert_eq(bounds.names_disk, MIB(153 / 2));
+    facts.usable = 1;
+    facts.stored = LARGE;
+    (void)review();
+    cr_assert_eq(bounds.names_disk, MIB(153 / 2));
 }
 
-Test(bound_rules, on_a_large_disk_the_space_for_names_stays_the_same)
+Test(bound_rules, on_a_large_disk_the_memory_limits_the_space_for_names)
 {
     for (uint64_t id = 1; id <= 3; id++) {
         report(id, 200000, 3072);
     }
     facts.usable = MIB(190000);
-    uint64_t mib = names_disk_mib(190000, 0);
-    cr_assert_gt(mib, 2000);
-    cr_assert_eq(names_disk_mib(100000, 20000), mib);
+    (void)review();
+    cr_assert(bounds.names_disk > MIB(2000) && bounds.names_disk < MIB(2500));
 }

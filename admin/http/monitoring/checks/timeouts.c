@@ -42,8 +42,7 @@ static void advise_limit(struct finding *f, const struct machine *m,
     }
     /* An explicit limit would take no account of the disk. */
     if (usage->lacks_disk) {
-        finding_advise(f, "the names have given way to other data: free or add "
-                          "disk space on the fullest node");
+        finding_advise(f, "add disk space on the smallest node");
         return;
     }
     if (week > by_disk) {
