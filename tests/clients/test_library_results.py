@@ -157,19 +157,28 @@ class Results(Basics):
     def check_limit(self, option, reason):
         self.start(option)
         self.group(max_deliveries=1)
-        self.run_job(progress("other", data=1))
-        self.assertEqual(self.run_job(progress(self.result, data="x" * 1000)), [False])
-        self.client.call("enqueue", self.topic, [[keep(self.result, data="x" * 1000)]])
-        self.assert_failed_with(reason)
+        self.run_job(progress("other", data="x" * 500))
+        self.assertEqual(self.run_job(progress(self.result, data="x" * 500)), [False])
+        self.client.call("enqueue", self.topic, [[keep(self.result, data="x" * 500)]])
+        if reason:
+            self.assert_failed_with(reason)
+        else:
+            wait_until(lambda: "waits for space" in self.client.errors(), "a warning")
         self.assertIsNone(self.read())
         self.assertNotRegex(self.client.errors(), r"no connection|127\.0\.0\.1")
 
-    def test_at_the_limit_of_retained_messages_the_job_is_not_completed(self):
-        self.check_limit("max_retained_messages 1", "was refused")
+    def check_wait(self, option):
+        self.check_limit(option, None)
+        self.publish("other", "", retain=True)
+        self.wait_for_group(unfinished=0, dead_letters=0)
+        self.assertEqual((self.read(), self.client.seen(attempt=2)), ("x" * 500, []))
+
+    def test_at_the_limit_of_retained_messages_the_result_waits(self):
+        self.check_wait("max_retained_messages 1")
 
     @tier.deep_only
-    def test_at_the_limit_of_retained_bytes_the_job_is_not_completed(self):
-        self.check_limit("max_retained_bytes 1000", "was refused")
+    def test_at_the_limit_of_retained_bytes_the_result_waits(self):
+        self.check_wait("max_retained_bytes 1000")
 
     def test_without_retained_messages_the_job_is_not_completed(self):
         self.check_limit("retain_available false", "retain_available")

@@ -66,9 +66,11 @@ class Workers:
         self.assertEqual(client.expect(ended=self.topic)["results"], ["accepted", True])
         self.enqueue(client, [["complete", results], ["throw", "afterwards"]])
         self.enqueue(client, [["careless", results]])
-        self.wait_for_group(unfinished=0, dead_letters=1)
-        self.assertRegex(self.errors()[0], "^RefusedError: " + results)
-        self.assertEqual(self.group(topic=results)["depth"], 3)
+        wait_until(lambda: "waits for space" in client.errors(), "a warning")
+        self.assertEqual((self.group()["unfinished"], self.group(topic=results)["depth"]), (1, 3))
+        self.group(topic=results, max_messages=4)
+        self.wait_for_group(unfinished=0, dead_letters=0)
+        self.assertEqual((self.group(topic=results)["depth"], client.seen(attempt=2)), (4, []))
 
     def test_close_finishes_the_running_jobs_and_leaves_the_others(self):
         client = self.worker(concurrency=3)

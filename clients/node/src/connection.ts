@@ -121,6 +121,9 @@ function receivedOf(
 export const lacksQuorum = ({ code, reason }: Answer) =>
   code === Code.Quota && reason.startsWith('this node has no quorum');
 
+export const lacksSpace = ({ code, reason }: Answer) =>
+  code === Code.Quota && !reason.includes('message_size_limit');
+
 export const refusal = (what: string, answer: Answer) =>
   new RefusedError(`${what} was refused: ${answer.reason}`, answer.code);
 

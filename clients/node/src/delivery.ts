@@ -1,5 +1,8 @@
 import { AsyncResource } from 'node:async_hooks';
-import { type Answer, Code, lacksQuorum, type Message, type Received, refusal } from './connection';
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  type Answer, Code, lacksQuorum, lacksSpace, type Message, type Received, refusal,
+} from './connection';
 import { AvocetError, UnavailableError, UnknownOutcomeError } from './errors';
 import type { Failure } from './failure';
 import { BaseJob, type Result } from './job';
@@ -10,6 +13,7 @@ import { checkTopic } from './values';
 import { Waiters } from './waiting';
 
 const ROUNDING_WARNING_INTERVAL_MS = 60_000;
+const RESULT_RETRY_MS = 1000;
 
 /** When each client has last warned of a rounded integer. */
 const roundingWarningsMs = new WeakMap<Settings, number>();
@@ -167,7 +171,16 @@ export class Delivery extends BaseJob {
     { topic, properties: own }: Result, payload: Buffer, keepS?: number,
   ): Promise<boolean> {
     const properties = { ...own, ...this.id && { 'job-ack': this.id } };
-    const answer = await this.#send({ topic, payload, properties, keepS });
+    const message = { topic, payload, properties, keepS };
+    let answer = await this.#send(message);
+    if (lacksSpace(answer)) {
+      this.warn(`the result of a job on ${this.topic} waits for space: ${answer.reason}`);
+    }
+    // A failure would use an attempt, and repeat the work.
+    while (lacksSpace(answer) && !this.signal.aborted) {
+      await sleep(RESULT_RETRY_MS);
+      answer = await this.#send(message);
+    }
     if (answer.code > Code.Failure) throw refusal(topic, answer);
     return answer.code !== Code.Failure;
   }

@@ -98,6 +98,9 @@ class Answer:
     def lacks_quorum(self) -> bool:
         return self.code == QUOTA and self.reason.startswith("this node has no quorum")
 
+    def lacks_space(self) -> bool:
+        return self.code == QUOTA and "message_size_limit" not in self.reason
+
     def refusal(self, what: str) -> RefusedError:
         return RefusedError(f"{what} was refused: {self.reason}", self.code)
 

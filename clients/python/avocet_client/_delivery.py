@@ -14,6 +14,7 @@ from ._values import BROKER_PROPERTIES, check_topic
 from .errors import AvocetError, UnavailableError, UnknownOutcomeError
 
 EPOCH = datetime.fromtimestamp(0, timezone.utc)
+RESULT_RETRY_S = 1
 
 # The job id and a mark of the message: a restored cluster uses job ids again.
 Identity = tuple[str | int, str | int]
@@ -150,7 +151,13 @@ class Delivery(Job):
         return asyncio.run_coroutine_threadsafe(self._send_result(message), self._loop)
 
     async def _send_result(self, message: Message) -> bool:
+        """Waits for space, because a failure would use an attempt and repeat the work."""
         answer = await self._send(message)
+        if answer.lacks_space():
+            self._warn("the result of %r waits for space: %s", self, answer.reason)
+        while answer.lacks_space() and not self.abandoned.is_set():
+            await asyncio.sleep(RESULT_RETRY_S)
+            answer = await self._send(message)
         if answer.code > FAILURE:
             raise answer.refusal(message.topic)
         return answer.code != FAILURE

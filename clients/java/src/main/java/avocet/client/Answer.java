@@ -79,6 +79,10 @@ record Answer(int code, String reason, Map<String, String> properties) {
     return code == QUOTA && reason.startsWith("this node has no quorum");
   }
 
+  boolean lacksSpace() {
+    return code == QUOTA && !reason.contains("message_size_limit");
+  }
+
   RefusedException refusal(String what) {
     return new RefusedException(what + " was refused: " + reason, code);
   }

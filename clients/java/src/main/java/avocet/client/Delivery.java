@@ -21,6 +21,7 @@ import java.util.function.Function;
  */
 final class Delivery {
   static final String DEADLINE = "the worker has reached the deadline of its stop";
+  private static final long RESULT_RETRY_MS = 1000;
 
   /** It has a mark of the message, because a restored cluster uses job ids again. */
   record Identity(String jobId, Object mark) {}
@@ -262,12 +263,34 @@ final class Delivery {
     if (job.id() != null) {
       result.properties().put("job-ack", job.id());
     }
-    return send(result).thenApply(answer -> {
+    return send(result).thenCompose(answer -> {
+      if (answer.lacksSpace()) {
+        Log.warning("the result of " + job + " waits for space: " + answer.reason());
+      }
+      var last = new CompletableFuture<Answer>();
+      awaitSpace(result, answer, last);
+      return last;
+    }).thenApply(answer -> {
       if (answer.code() > Answer.FAILURE) {
         throw answer.refusal(result.topic());
       }
       return answer.code() != Answer.FAILURE;
     });
+  }
+
+  /** Repeats a refused result, because a failure would use an attempt and repeat the work. */
+  private void awaitSpace(Packet result, Answer refused, CompletableFuture<Answer> last) {
+    if (!refused.lacksSpace() || job.isAbandoned()) {
+      last.complete(refused);
+      return;
+    }
+    network.after(RESULT_RETRY_MS, () -> send(result).whenComplete((answer, error) -> {
+      if (error == null) {
+        awaitSpace(result, answer, last);
+      } else {
+        last.completeExceptionally(error);
+      }
+    }));
   }
 
   /** Tries once, and never ends the connection, which could cost the job. */
