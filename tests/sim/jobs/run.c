@@ -71,12 +71,12 @@ static void draw_scenario(struct jobs *j)
     s->trouble = (enum trouble)sim_below(j->sim, TROUBLES);
     s->qos = one_in(j, 4) ? 2 : 1;
     s->ordered = one_in(j, 3);
-    bool hashes = s->ordered && (s->trouble == TROUBLE_UPGRADE || one_in(j, 2));
+    bool hashes = s->ordered && one_in(j, 2);
     s->strategy = hashes ? "hash_topic" : ONE_OF(j, strategies);
     s->repeats_reports = one_in(j, 2);
     s->ack_timeout_s = one_in(j, 2) ? JOBS_TIMEOUT_S : 0;
     s->max_deliveries = (uint32_t)sim_below(j->sim, 4);
-    s->prefetch = s->trouble == TROUBLE_UPGRADE ? 0 : ONE_OF(j, prefetch);
+    s->prefetch = ONE_OF(j, prefetch);
     s->grace_s = one_in(j, 5) ? 1 : 0;
     s->longest_ms = ONE_OF(j, longest_ms);
     s->job_count = 100 + (uint32_t)sim_below(j->sim, JOBS_MAX - 100);
@@ -164,19 +164,16 @@ static bool set_policy(struct jobs *j, uint64_t node)
                "max_deliveries=%u grace_s=%u",
                s->strategy, s->ordered ? "true" : "false", s->ack_timeout_s,
                s->max_deliveries, s->grace_s);
-    if (s->trouble != TROUBLE_UPGRADE) {
-        buf_printf(&text,
-                   " job_properties=true history=true prefetch=%u paused=%s",
-                   s->prefetch, j->paused_at != 0 ? "true" : "false");
-        buf_printf(&text, " max_inflight=%u rate_messages=%u", s->max_inflight,
-                   s->rate_messages);
-        /* In an ordered group, 0 can stand for a limit of 1. */
-        uint32_t per_key = s->ordered && s->max_inflight_per_key == 0
-                               ? UINT32_MAX
-                               : s->max_inflight_per_key;
-        buf_printf(&text, " fair=%s max_inflight_per_key=%u",
-                   s->fair ? "true" : "false", per_key);
-    }
+    buf_printf(&text, " job_properties=true history=true prefetch=%u paused=%s",
+               s->prefetch, j->paused_at != 0 ? "true" : "false");
+    buf_printf(&text, " max_inflight=%u rate_messages=%u", s->max_inflight,
+               s->rate_messages);
+    /* In an ordered group, 0 can stand for a limit of 1. */
+    uint32_t per_key = s->ordered && s->max_inflight_per_key == 0
+                           ? UINT32_MAX
+                           : s->max_inflight_per_key;
+    buf_printf(&text, " fair=%s max_inflight_per_key=%u",
+               s->fair ? "true" : "false", per_key);
     if (jobs_run_late(s)) {
         buf_add_str(&text,
                     " retry_min_s=2 retry_max_s=2"); /* some are on disk */
