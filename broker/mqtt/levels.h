@@ -264,6 +264,8 @@
 
 /* The state has format 11, whose rows may have the fields of this level. */
 #define STATE_FORMAT_11_LEVEL 10U
+/* A subscription records that a plugin or the API has made it. */
+#define EXEMPT_SUBSCRIPTIONS_LEVEL 10U
 /* A shared subscription at QoS 1 or 2 is a queue, whatever its prefix. */
 #define SHARED_QUEUES_LEVEL 10U
 /* By default, age ends no $queue that has jobs, and deletes no dead letter. */

@@ -63,6 +63,7 @@ static void collect_logged(struct subscribing *s, struct buf *list)
             .qos = f->qos,
             .no_local = f->no_local,
             .retain_as_published = f->retain_as_published,
+            .exempt = f->exempt,
             .retain_handling = f->retain_handling,
             .subscription_id = f->subscription_id,
             .offset = f->offset,

@@ -137,6 +137,7 @@ struct exchange_filter {
     struct bytes full; /* view into `text` */
     uint8_t qos;
     bool no_local, retain_as_published;
+    bool exempt; /* as in struct command_filter */
     uint8_t retain_handling;
     bool existed; /* in the session before (for retain handling 1) */
     bool turns;   /* the worker's first subscription of it, or its last went:

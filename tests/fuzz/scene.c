@@ -120,6 +120,7 @@ static struct command_subscribe subscribe_of(const struct machine *m,
     const struct command_filter f = {.full = PICK(filters, c->which),
                                      .qos = qos_of(c),
                                      .no_local = bit(c, 2),
+                                     .exempt = bit(c, 3),
                                      .subscription_id = c->how >> 3,
                                      .offset = offset_of(m, c)};
     command_filter_put(&c->list, &f);

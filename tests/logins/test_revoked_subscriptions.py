@@ -109,13 +109,21 @@ class HttpTest(Subscribers, unittest.TestCase):
 
     def test_subscriptions_that_needed_no_permission_stay(self):
         self.start("plugin auto-subscribe", "plugin_opt_topic welcome qos=1")
-        self.answers = {"welcome": DENY, "given": DENY}
-        self.resume().disconnect()
+        self.answers = dict.fromkeys(("welcome", "given", "jobs"), DENY)
         alice = self.resume()
-        self.assertEqual(self.node.api("/api/v5/clients/alice/subscribe", "POST",
-                                       {"topic": "given", "qos": 1})[0], 200)
-        for topic in "welcome", "given":
-            self.keeps_receiving(alice, topic, 1.5)
+        for topic in "given", "$share/g/jobs":
+            self.assertEqual(self.node.api("/api/v5/clients/alice/subscribe", "POST",
+                                           {"topic": topic, "qos": 1})[0], 200)
+        self.keeps_receiving(alice, "given", 1.5)
+        alice.disconnect()
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving()
+        alice = self.resume()
+        while alice.message(0.2):
+            pass
+        for topic in "welcome", "given", "jobs":
+            self.keeps_receiving(alice, topic, 0.5)
         self.assertEqual(self.asked, [])
 
     @tier.deep_only

@@ -160,7 +160,8 @@ void revocation_opened(struct session *s, const struct exchange_opened *o)
     struct bytes full = recall(s, &value);
     bool resumes = false;
     for (uint32_t i = 0; full.len > 0 && i < o->count; i++) {
-        resumes = resumes || bytes_equal(o->filters[i].full, full);
+        resumes = resumes || (!o->filters[i].exempt &&
+                              bytes_equal(o->filters[i].full, full));
     }
     if (resumes && s->connecting->revoked) {
         end_connection(s, full);

@@ -79,19 +79,20 @@ bool watch_is_exempt(const struct session *s, struct bytes full)
     return false;
 }
 
-void watch_subscribing(struct session *s, struct bytes full, bool exempt)
+void watch_subscribing(struct session *s)
 {
-    if (!is_revocable(s)) {
-        return;
-    }
     /* The first subscription has only just been authorized. */
-    if (find(s) == NULL && s->subscriptions.count == 0) {
+    if (find(s) == NULL && s->subscriptions.count == 0 && is_revocable(s)) {
         get(s)->seen = UINT32_MAX;
         start_period(s);
         watch_sleep(s);
         rights_learn(s);
     }
-    if (exempt && !watch_is_exempt(s, full)) {
+}
+
+void watch_exempt(struct session *s, struct bytes full)
+{
+    if (is_revocable(s) && !watch_is_exempt(s, full)) {
         buf_add_blob(&get(s)->exempt, full);
     }
 }

@@ -21,8 +21,8 @@ struct watch {
     uint32_t seen;           /* in this period */
     uint32_t due;            /* for the next round */
     uint32_t topic_hash;     /* of the last delivery in this period */
-    /* Blobs: the subscriptions that a plugin or an administrator has made on
-     * this connection. They needed no permission. */
+    /* Blobs: the subscriptions that a plugin or the API has made. They needed
+     * no permission. */
     struct buf exempt;
 
     /* The round of control/revocation.c. */
@@ -35,7 +35,8 @@ struct watch {
 /* The value for session.watched. */
 bool watch_is_wanted(const struct session *s);
 /* Before a subscription is added or replaced. */
-void watch_subscribing(struct session *s, struct bytes full, bool exempt);
+void watch_subscribing(struct session *s);
+void watch_exempt(struct session *s, struct bytes full);
 bool watch_is_exempt(const struct session *s, struct bytes full);
 /* A watched session is about to get this message. */
 void watch_delivery(struct session *s, struct publication *p);

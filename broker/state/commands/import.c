@@ -155,6 +155,7 @@ static enum import_status apply_subscriptions(struct machine *m,
     }
     while (command_filter_next(&list, &options)) {
         struct filter *f = filter_make(m, options.full);
+        options.exempt = false;
         if (subscription_find(f, s) == NULL) {
             (void)subscription_create(m, s, f, &options);
         }

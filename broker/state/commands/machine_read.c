@@ -128,6 +128,7 @@ static bool list_plain(const struct session *s, subscription_fn *fn, void *ctx)
             .qos = sub->qos,
             .no_local = sub->no_local,
             .retain_as_published = sub->retain_as_published,
+            .exempt = sub->exempt,
             .retain_handling = sub->retain_handling,
             .subscription_id = sub->subscription_id,
         };
@@ -155,6 +156,7 @@ static void list_shared(const struct session *s, subscription_fn *fn, void *ctx)
                                                      : buf_bytes(&full),
             .qos = gm->qos,
             .retain_as_published = gm->retain_as_published,
+            .exempt = gm->exempt,
             .subscription_id = gm->subscription_id,
         };
         if (!fn(ctx, &out)) {

@@ -125,6 +125,7 @@ static uint8_t join(struct machine *m, struct session *s,
         .durable = s->durable != NULL,
         .qos = c->qos,
         .retain_as_published = c->retain_as_published,
+        .exempt = c->exempt,
         .subscription_id = c->subscription_id,
         .receive_max = s->receive_max,
         .identity = identity_of(s, request->client_id),
@@ -362,6 +363,7 @@ void machine_do_subscribe(struct machine *m, const struct command_subscribe *c,
     struct reader r = reader_of(c->filters);
     struct command_filter f;
     while (command_filter_next(&r, &f)) {
+        f.exempt &= machine_level(m) >= EXEMPT_SUBSCRIPTIONS_LEVEL;
         buf_add_u8(&m->reasons, subscribe_one(m, s, &f, c, result));
         result->reason_count++;
     }

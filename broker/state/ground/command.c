@@ -35,6 +35,7 @@ enum {
     FILTER_OFFSET = 1u << 6,
     FILTER_JOBS = 1u << 7,
     FILTER_MASK = 0xff,
+    FILTER_EXEMPT_SHIFT = 32, /* in the subscription id */
 
     PUBLISH_QOS_MASK = 0x03,
     PUBLISH_RETAIN = 1u << 2,
@@ -304,7 +305,8 @@ void command_filter_put(struct buf *out, const struct command_filter *f)
              (unsigned)f->retain_handling << FILTER_HANDLING_SHIFT;
     buf_add_u8(out, (uint8_t)(flags | flag(f->offset != 0, FILTER_OFFSET)));
     buf_add_blob(out, f->full);
-    buf_add_uvarint(out, f->subscription_id);
+    uint64_t exempt = (uint64_t)f->exempt << FILTER_EXEMPT_SHIFT;
+    buf_add_uvarint(out, exempt | f->subscription_id);
     if (f->offset != 0) {
         buf_add_uvarint(out, f->offset);
     }
@@ -325,7 +327,9 @@ bool command_filter_next(struct reader *r, struct command_filter *out)
     out->retain_as_published = (flags & FILTER_RETAIN_AS_PUBLISHED) != 0;
     out->retain_handling = take_qos(r, flags >> FILTER_HANDLING_SHIFT & 3u);
     out->full = reader_blob(r);
-    out->subscription_id = take_u32(r);
+    uint64_t id = take_max(r, (UINT64_C(2) << FILTER_EXEMPT_SHIFT) - 1);
+    out->subscription_id = (uint32_t)id;
+    out->exempt = id >> FILTER_EXEMPT_SHIFT != 0;
     out->offset = (flags & FILTER_OFFSET) != 0 ? reader_uvarint(r) : 0;
     if ((flags & FILTER_JOBS) != 0) {
         out->jobs = job_options_decode(r);

@@ -147,6 +147,7 @@ struct command_filter {
     uint8_t qos;
     bool no_local;
     bool retain_as_published;
+    bool exempt; /* from authorization; needs EXEMPT_SUBSCRIPTIONS_LEVEL */
     uint8_t retain_handling;
     uint32_t subscription_id; /* 0: none */
     uint64_t offset; /* of a stream; needs machine level 3 unless it is 0 */

@@ -52,6 +52,7 @@ struct machine_subscription {
     struct bytes full;
     uint8_t qos;
     bool no_local, retain_as_published;
+    bool exempt; /* as in struct command_filter */
     uint8_t retain_handling;
     uint32_t subscription_id;
 };

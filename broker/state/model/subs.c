@@ -182,6 +182,7 @@ static void options_set(struct subscription *sub,
     sub->qos = o->qos;
     sub->no_local = o->no_local;
     sub->retain_as_published = o->retain_as_published;
+    sub->exempt = o->exempt;
     sub->retain_handling = o->retain_handling;
     sub->subscription_id = o->subscription_id;
 }
@@ -368,6 +369,7 @@ enum {
     SUB_RAP = 1u << 3,
     SUB_HANDLING_SHIFT = 4,
     SUB_REPLAY = 1u << 6,
+    SUB_EXEMPT = 1u << 7, /* from level 10 on */
 };
 
 void subscription_row_encode(void *ctx, const struct row *row, struct buf *out)
@@ -378,6 +380,7 @@ void subscription_row_encode(void *ctx, const struct row *row, struct buf *out)
     flags |= sub->no_local ? SUB_NO_LOCAL : 0;
     flags |= sub->retain_as_published ? SUB_RAP : 0;
     flags |= (unsigned)sub->retain_handling << SUB_HANDLING_SHIFT;
+    flags |= sub->exempt ? SUB_EXEMPT : 0;
     flags |= sub->replay != NULL ? SUB_REPLAY : 0;
     buf_add_u8(out, (uint8_t)flags);
     buf_add_uvarint(out, sub->session->row.key);
@@ -404,6 +407,7 @@ static int subscription_take(struct machine *m, struct subscription *sub,
         .qos = flags & SUB_QOS_MASK,
         .no_local = (flags & SUB_NO_LOCAL) != 0,
         .retain_as_published = (flags & SUB_RAP) != 0,
+        .exempt = (flags & SUB_EXEMPT) != 0,
         .retain_handling = flags >> SUB_HANDLING_SHIFT & 3u,
         .subscription_id = sub->subscription_id,
     };

@@ -49,6 +49,7 @@ struct subscription {
     uint8_t qos;
     uint8_t retain_handling;
     bool no_local, retain_as_published;
+    bool exempt; /* as in struct command_filter */
 };
 
 /* The connections of (node, incarnation) want a filter. */

@@ -135,7 +135,7 @@ static void do_subscribe(void)
     }
     struct buf list = {0};
     const struct job_options jobs = any_job_options();
-    const struct command_filter filter = {
+    struct command_filter filter = {
         .full = any_filter(),
         .jobs = jobs,
         .qos = (uint8_t)below(3),
@@ -144,6 +144,7 @@ static void do_subscribe(void)
         .retain_handling = (uint8_t)below(3),
         .subscription_id = (uint32_t)below(3),
         .offset = w->f->at.level >= 3 ? any_offset() : 0};
+    filter.exempt = filter.subscription_id == 2;
     command_filter_put(&list, &filter);
     struct buf names = {0};
     buf_add_blob(&names, any_filter());

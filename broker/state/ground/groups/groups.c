@@ -473,6 +473,7 @@ void groups_member_set(struct group_member *m, const struct group_member *o)
     m->durable = o->durable;
     m->qos = o->qos;
     m->retain_as_published = o->retain_as_published;
+    m->exempt = o->exempt;
     m->subscription_id = o->subscription_id;
     m->receive_max = o->receive_max;
     m->identity = o->identity;

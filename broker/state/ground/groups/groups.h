@@ -119,6 +119,7 @@ struct group_member {
     uint8_t qos;       /* granted */
     bool durable;      /* its session is durable */
     bool retain_as_published;
+    bool exempt; /* as in struct command_filter */
     bool held; /* it let a message time out: until it acknowledges something or
                   comes back it gets no other but probes (probe.c) */
     bool probe_due; /* it has got no probe since it was held */

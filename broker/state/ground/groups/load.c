@@ -15,7 +15,8 @@
 #define MEMBER_HELD    0x04u
 #define MEMBER_SLOW    0x10u /* it has slow_start_ms; from level 5 on */
 #define MEMBER_NAMED   0x20u /* it has client_id; from level 7 on */
-#define MEMBER_MASK    0x3fu
+#define MEMBER_EXEMPT  0x40u /* from level 10 on */
+#define MEMBER_MASK    0x7fu
 /* With an entry's state: at which QoS its member got it, and whether that
  * member is not stored. */
 #define ENTRY_STATE_MASK   0x07u
@@ -241,6 +242,7 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
     unsigned flags = (m->durable ? MEMBER_DURABLE : 0) |
                      (m->retain_as_published ? MEMBER_RAP : 0) |
                      (m->held ? MEMBER_HELD : 0) |
+                     (m->exempt ? MEMBER_EXEMPT : 0) |
                      (m->slow_start_ms != 0 ? MEMBER_SLOW : 0) |
                      (m->client_id.len != 0 ? MEMBER_NAMED : 0) |
                      (member_has_level_3(m) ? MEMBER_LEVEL_3 : 0);
@@ -460,6 +462,8 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
     o.durable = (flags & MEMBER_DURABLE) != 0;
     o.retain_as_published = (flags & MEMBER_RAP) != 0;
     o.held = (flags & MEMBER_HELD) != 0;
+    o.exempt = (flags & MEMBER_EXEMPT) != 0;
+    r.failed |= o.exempt && gs->level < EXEMPT_SUBSCRIPTIONS_LEVEL;
     o.qos = reader_u8(&r);
     uint64_t subscription_id = reader_uvarint(&r);
     uint64_t receive_max = reader_uvarint(&r);

@@ -121,6 +121,7 @@ Test(command, subscribe_lists_its_filters)
                                      .qos = 2,
                                      .no_local = true,
                                      .retain_as_published = true,
+                                     .exempt = true,
                                      .retain_handling = 2,
                                      .subscription_id = 268435455};
     command_filter_put(&list, &f);
@@ -136,7 +137,7 @@ Test(command, subscribe_lists_its_filters)
     for (int i = 0; i < 2; i++) {
         cr_assert(command_filter_next(&r, &g));
         cr_assert(bytes_equal(g.full, f.full));
-        cr_assert(g.no_local && g.retain_as_published);
+        cr_assert(g.no_local && g.retain_as_published && g.exempt);
         cr_assert_eq(g.qos, 2);
         cr_assert_eq(g.retain_handling, 2);
         cr_assert_eq(g.subscription_id, 268435455);
