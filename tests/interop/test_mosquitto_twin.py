@@ -55,6 +55,8 @@ DIFFERENCES = {
     "nobody comes in without files":
         "a listener that only this machine reaches lets strangers in, unless "
         "allow_anonymous, a file or a plugin says otherwise",
+    "a session that another user goes on with is read with that one's rights":
+        "a session belongs to its user, unless session_owner is any",
     "a denied will is not published": DENIED_WILL,
     "a denied will that is retained is not kept": DENIED_WILL,
     "a stranger's will is judged like its messages": DENIED_WILL,
@@ -440,7 +442,7 @@ RIGHTS = [
      "connect s id=other{v} user=alice password=wonder keep expiry=60; sub "
      "s alice/# 1; bye s; connect p user=root password=toor; pub p alice/q "
      "1 x; connect s id=other{v} user=dora password=größe keep expiry=60; "
-     "got s"),
+     "got s; connect s id=other{v} user=alice password=wonder"),
     ("$SYS is not written by who may do all",
      "connect p user=root password=toor; pub p $SYS/broker/version 1 no; "
      "pub p $SYS/mine 1 no; pub p $SYS/mine 2 no"),
