@@ -300,6 +300,10 @@ class DashboardTest(unittest.TestCase):
         self.assertEqual((status, row["rules"]), (200, [{
             "permission": "allow", "action": "all", "topic": "home/#",
             "qos": [0, 1], "retain": "all", "ipaddr": "10.0.0.0/8"}]))
+        self.click("td button", "Delete")
+        self.wait("dialog label", "Also delete the messages")
+        self.click("dialog button", "Delete")
+        self.wait(".toast.warning", 'the rules of "greta" are kept')
 
     def test_an_option_is_set_and_taken_back(self):
         self.go("settings")

@@ -333,10 +333,6 @@ RIGHTS = [
      "1; sub s + 2; sub s # 2"),
     ("a subscription to a denied topic is answered alike",
      "connect s user=alice password=wonder; sub s alice/private/x 1"),
-    ("a shared subscription obeys the same rights",
-     "connect s user=alice password=wonder; sub s $share/g/alice/# 1; connect "
-     "p user=root password=toor; pub p alice/shared 1 yes; pub p "
-     "alice/private/x 0 no; got s"),
     ("a subscription through a plus filters what may not be read",
      "connect s user=alice password=wonder; sub s +/mixed 1; connect p "
      "user=root password=toor; pub p alice/mixed 1 yes; pub p bob/mixed 1 "
@@ -460,6 +456,11 @@ RIGHTS = [
      "connect s user=alice password=wonder; sub s $other/# 1; pub s "
      "$other/alice 1 x; got s; connect p user=root password=toor; pub p "
      "$other/alice 1 y; got s"),
+    # Last, because its queue outlives the client and then matches later messages.
+    ("a shared subscription obeys the same rights",
+     "connect s user=alice password=wonder; sub s $share/g/alice/# 1; connect "
+     "p user=root password=toor; pub p alice/shared 1 yes; pub p "
+     "alice/private/x 0 no; got s"),
 ]
 
 LISTENERS = [
