@@ -28,7 +28,6 @@
 struct fixture {
     struct machine *m[2];
     struct fixture *again; /* with one machine: see fixture_again() */
-    uint32_t lowest_level; /* of the next entry */
     struct machine_at at;
     struct effect *effects;
     size_t count, cap;
@@ -272,7 +271,7 @@ static inline struct machine *fixture_machine(struct fixture *f, size_t number)
 static inline void fixture_up(struct fixture *f, uint64_t node,
                               uint64_t incarnation)
 {
-    fixture_next_entry(&f->at, f->lowest_level);
+    fixture_next_entry(&f->at);
     for (size_t i = 0; i < 2; i++) {
         machine_node_up(f->m[i], &f->at, node, incarnation);
     }
@@ -284,7 +283,7 @@ static inline void fixture_up(struct fixture *f, uint64_t node,
 static inline void fixture_down(struct fixture *f, uint64_t node,
                                 uint64_t incarnation)
 {
-    fixture_next_entry(&f->at, f->lowest_level);
+    fixture_next_entry(&f->at);
     for (size_t i = 0; i < 2; i++) {
         machine_node_down(f->m[i], &f->at, node, incarnation);
     }
@@ -299,15 +298,13 @@ static inline struct fixture *fixture_open(void)
     struct fixture *f = mem_zalloc(1, sizeof *f);
     f->at = (struct machine_at){
         .index = 9, .stamp_ms = 1000000, .node = 1, .incarnation = 1};
-    f->lowest_level = founding_level_of_run();
-    fixture_next_entry(&f->at, f->lowest_level);
+    fixture_next_entry(&f->at);
     for (size_t i = 0; i < 2; i++) {
         f->m[i] = fixture_machine(f, i);
         machine_level_raised(f->m[i], &f->at);
     }
     fixture_up(f, 1, 1);
     fixture_up(f, 2, 1);
-    f->lowest_level = lowest_level_of_run();
     return f;
 }
 
@@ -504,7 +501,7 @@ fixture_batch(struct fixture *f, uint64_t node, struct bytes batch)
 {
     struct machine_result results[FIXTURE_RESULTS] = {0};
     static uint8_t reasons[256];
-    fixture_next_entry(&f->at, f->lowest_level);
+    fixture_next_entry(&f->at);
     f->at.node = node;
     f->count = 0;
     for (size_t i = 0; i < 2; i++) {

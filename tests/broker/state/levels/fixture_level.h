@@ -26,24 +26,20 @@ static inline bool is_current_run(void)
  * release's. The first run then has the levels that the test sets. */
 #define RISES_FROM_OLD_LEVEL .description = "rises from an old level"
 
-/* The level of a new fixture's founding. */
-static inline uint32_t founding_level_of_run(void)
-{
-    return is_current_run() ? MACHINE_LEVEL_MAX : 0;
-}
-
-/* The lowest level of its later entries. */
-static inline uint32_t lowest_level_of_run(void)
-{
-    bool rises = criterion_current_test->data->description != NULL;
-    return is_current_run() || rises ? founding_level_of_run() : SERVING_LEVEL;
-}
+/* The index of the last entry with which fixture_open() founds a cluster. */
+#define FOUNDING_INDEX_LAST 12U
 
 /* Call this before an entry is applied. */
-static inline void fixture_next_entry(struct machine_at *at, uint32_t lowest)
+static inline void fixture_next_entry(struct machine_at *at)
 {
+    bool rises = criterion_current_test->data->description != NULL;
     at->index++;
-    at->level = at->level > lowest ? at->level : lowest;
+    if (is_current_run()) {
+        at->level = MACHINE_LEVEL_MAX;
+    } else if (!rises && at->index > FOUNDING_INDEX_LAST &&
+               at->level < SERVING_LEVEL) {
+        at->level = SERVING_LEVEL;
+    }
 }
 
 /* In a test with the fixture `f`: does its state have this level? */
