@@ -260,7 +260,8 @@ class VolumeWithoutIdentityTest(ClusterChecks):
         for each in cluster.nodes if is_founded_anew else ():
             shutil.rmtree(incident.volume(each))
         self.enterContext(cluster)
-        harness.wait_until(lambda: incident.state(node)["identity"], 20, "the cluster's identity")
+        harness.wait_until(lambda: incident.state(node).get("identity"), 20,
+                           "the cluster's identity")
         node.kill()
         incident.attach(node, "old")
         node.start()
