@@ -47,7 +47,7 @@ struct query_job {
     struct source sources[SOURCES];
     struct source *reading;
     bool with_steps;
-    bool shows_settled; /* as every node of the cluster does */
+    bool shows_settled;       /* as every node of the cluster does */
     struct buf wanted[COUNT]; /* empty: any */
     uint64_t id;              /* of wanted[MSGID] */
     struct buf owner;         /* from a delayed_id of the form OWNER/NAME */
