@@ -406,7 +406,9 @@ class NewClusterTest(unittest.TestCase):
                     client.receive()
                 self.assertIsNone(answer(first, client_id))
         job_requests = user_property("job-requests", "true")
-        self.assertIsNone(answer(first, "library", properties=job_requests))
+        connack = connect(first, "library", properties=job_requests).connack
+        self.assertIn(job_requests, connack.body)
+        self.assertIn(user_property("job-quorum", "false"), connack.body)
         self.assertEqual(answer(first, "bystander"), 0)
 
 

@@ -170,8 +170,10 @@ static void replay_list(struct ending *e, const struct lane *list)
     struct bytes prefix = bytes_str("$share/" SINK_GROUP_PREFIX);
     bool is_sink = name.len > prefix.len &&
                    bytes_equal(bytes_of(name.p, prefix.len), prefix);
-    /* The letters of a deleted sink have no receiver, and are deleted. */
-    bool replays = !is_sink || letters_can_replay(e->state, name);
+    /* The letters of a deleted sink have no receiver, and a refused request for
+     * a time-out is never replayed. Both are deleted. */
+    bool replays = is_sink ? letters_can_replay(e->state, name)
+                           : !bytes_equal_str(name, LETTERS_MISADDRESSED);
     if (!is_sink) {
         open_group(e, name);
     }
