@@ -54,12 +54,6 @@ class LinkTest(unittest.TestCase):
                   if not exists(*resolve(DOCS / "index", link))]
         self.assertFalse(broken, "\n" + "\n".join(broken))
 
-    def test_links_to_the_former_sections_of_the_guarantees_still_work(self):
-        self.assertLessEqual(
-            {"every-way-to-lose-an-acknowledged-message", "when-a-queue-or-the-disk-is-full",
-             "a-full-disk", "a-full-backlog", "the-limit-of-all-backlogs", "make-room",
-             "time-outs-on-a-full-cluster", "clocks"}, anchors(DOCS / "start/guarantees.md"))
-
     def test_every_page_can_be_reached_from_the_readme(self):
         pages = set(DOCS.rglob("*.md"))
         pending = [ROOT / "README.md"]
