@@ -465,7 +465,12 @@ uint64_t cluster_live(const struct cluster *c)
 
 bool cluster_is_leader(const struct cluster *c)
 {
-    return core_role(c->core) == CLUSTER_LEADER;
+    return core_role(c->core) == CLUSTER_LEADER && !cluster_has_successor(c);
+}
+
+bool cluster_has_successor(const struct cluster *c)
+{
+    return core_successor(c->core) != 0;
 }
 
 bool cluster_alone(const struct cluster *c)

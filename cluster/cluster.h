@@ -137,6 +137,8 @@ bool cluster_peek(const struct cluster *c, uint64_t index, struct bytes *out,
                   uint64_t *proposer);
 uint64_t cluster_live(const struct cluster *c);
 bool cluster_is_leader(const struct cluster *c);
+/* See core_successor(). Such a node does not count as the leader. */
+bool cluster_has_successor(const struct cluster *c);
 /* True for a cluster of one (no listener). */
 bool cluster_alone(const struct cluster *c);
 /* While true no checkpoint should be cut: a snapshot streams, and the state

@@ -2,6 +2,7 @@
 
 #include "base/budget.h"
 #include "base/error.h"
+#include "cluster/net/link.h"
 
 #include <stdio.h>
 
@@ -125,6 +126,7 @@ struct core_options options_core(const struct cluster_options *opt,
         .entry_bytes_max = opt->entry_bytes_max != 0 ? opt->entry_bytes_max
                                                      : CLUSTER_ENTRY_BYTES_MAX,
         .cache_bytes_max = cache_bytes_max(opt),
+        .first_dial_ms = LINK_YIELD_MS + LINK_YIELD_MS / 2,
         .level = opt->level,
         .serving_level = opt->serving_level,
         .replica = !alone && opt->replica,

@@ -202,7 +202,7 @@ static int restore(const struct config *cfg, const struct offline_order *order,
                        strerror(errno));
         return ERR_IO;
     }
-    struct restore_review review = {.freeze = order->frozen,
+    struct restore_review review = {.freeze = order->frozen || !order->paused,
                                     .replaces = order->prepare,
                                     .level_max = cfg->feature_level,
                                     .outbound.pause = order->paused};

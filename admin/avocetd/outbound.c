@@ -112,7 +112,7 @@ static void list_bridges(struct buf *out, const struct config *cfg)
     }
 }
 
-bool outbound_report(const struct outbound *o, const struct config *cfg,
+void outbound_report(const struct outbound *o, const struct config *cfg,
                      bool frozen)
 {
     struct buf active = {0};
@@ -147,7 +147,5 @@ bool outbound_report(const struct outbound *o, const struct config *cfg,
                       frozen ? "you unfreeze this node" : "this node starts",
                       (int)active.len, (const char *)active.data);
     }
-    bool calls = active.len > 0;
     buf_close(&active);
-    return calls;
 }

@@ -26,9 +26,8 @@ struct outbound {
 /* For offline_options.review; `ctx` is a struct outbound. Returns 0,
  * ERR_CORRUPT, or an error of tables_commit(). */
 int outbound_review(void *ctx, struct tables *state);
-/* Prints how to resume what is paused, and warns on stderr of the rest.
- * True if the node would call any destination. */
-bool outbound_report(const struct outbound *o, const struct config *cfg,
+/* Prints how to resume what is paused, and warns on stderr of the rest. */
+void outbound_report(const struct outbound *o, const struct config *cfg,
                      bool frozen);
 void outbound_close(struct outbound *o);
 

@@ -103,21 +103,14 @@ void restore_review_advise(const struct restore_review *review,
                            const struct config *cfg)
 {
     if (review->freeze) {
-        printf("%s" RESTORE_FROZEN_TEXT "\n",
+        printf("%s" RESTORE_FROZEN_TEXT "\n"
+               "first cancel the time-outs that have ended since the backup; "
+               "see \"Reconcile after a restore\" in operations/backup.md\n",
                review->replaces ? "after the restore, " : "");
     } else if (review->overdue) {
         printf("what is overdue fires or expires as soon as this node starts; "
-               "to reconcile first, %srestore with --frozen, which also holds "
-               "deliveries and refuses new messages until 'avocetctl cluster "
-               "unfreeze'\n",
+               "to reconcile first, %sadd --frozen\n",
                review->replaces ? "" : "empty its data directory and ");
     }
-    if (outbound_report(&review->outbound, cfg, review->freeze) &&
-        !review->outbound.pause && !review->freeze) {
-        (void)fprintf(stderr,
-                      "If this is only a copy, do not start it: %srestore with "
-                      "--paused, which pauses the backup's sinks and all "
-                      "bridges until you resume them.\n",
-                      review->replaces ? "" : "empty its data directory, and ");
-    }
+    outbound_report(&review->outbound, cfg, review->freeze);
 }

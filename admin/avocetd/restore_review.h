@@ -1,5 +1,5 @@
-/* Reports a backup's age and what is overdue in it, and applies --frozen and
- * --paused, before the restore installs it. */
+/* Reports a backup's age and what is overdue in it, and freezes or pauses it,
+ * before the restore installs it. */
 #ifndef ADMIN_AVOCETD_RESTORE_REVIEW_H
 #define ADMIN_AVOCETD_RESTORE_REVIEW_H
 

@@ -143,7 +143,8 @@ static bool refuse_by_rule(struct replica *r, uint64_t conn,
 {
     const struct connect_facts facts = {
         .stage = CONNECT_AT_REGISTRY,
-        .not_member = replica_is_starting(r) && !is_member(r),
+        .not_member = (replica_is_starting(r) && !is_member(r)) ||
+                      cluster_has_successor(r->cluster),
         .log_full = r->incarnation != 0 && r->proposals.queue_first != NULL,
         .will = open->will.present,
         .persistent = !open->clean_start || open->expiry_s != 0 || has_session,

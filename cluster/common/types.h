@@ -264,7 +264,8 @@ struct cluster_status {
     uint64_t foreign_node;
     uint64_t foreign; /* all such nodes, bit per id */
     uint64_t forked;  /* those with this identity, but a different history */
-    bool halted;      /* this node does not serve because of one of those */
+    uint64_t successor; /* a restored one that replaces this cluster, or 0 */
+    bool halted; /* this node does not serve because of that, or of a fork */
     /* A linked node that has applied entries which this one lacks, or 0. */
     uint64_t ahead_node;
     /* Random, and new after a restore, recovery or salvage. 0 until feature

@@ -225,6 +225,8 @@ int core_create(struct core **out, const struct core_options *opt,
     c->contact = c->now; /* in an earlier life, for all that is known */
     c->parted = c->now;
     c->state_bytes = start->state_bytes;
+    c->identity.restored_index = start->restored_index;
+    c->identity.started_ms = c->now;
     c->stored = start->incarnation;
     c->claimed = start->incarnation;
     c->repair.fault = PLANTED(forget_stale) ? CLUSTER_DATA_INTACT : start->fault;

@@ -41,6 +41,9 @@ struct core_options {
                                   memory holds at most about four times it */
     uint32_t level;            /* highest machine level this program offers */
     uint32_t serving_level;    /* see serving.h; at most `level` */
+    /* After its start, a leader waits so long for members that have not greeted
+     * it, before any node serves: one of them may have been restored. */
+    unsigned first_dial_ms;
     /* The member list, this node included: an empty node founds a cluster with
      * these nodes or joins theirs (formation.h). A node that has data ignores
      * it. n 0: an empty node waits until an operator adds it. */
@@ -62,6 +65,7 @@ struct core_start {
     uint64_t incarnation;  /* last one used, 0: none */
     uint32_t origin;       /* of a cluster that was recovered, else 0 … */
     uint32_t replaces;     /* … and the one that it goes on from */
+    uint64_t restored_index; /* at which a backup began this log, or 0 */
     struct bytes position; /* core_position() of the checkpoint; empty */
     const struct core_record
         *records; /* the log from checkpoint+1 or earlier */
@@ -197,6 +201,10 @@ bool core_can_be_repaired(const struct core *c);
 void core_bypass_log(struct core *c, uint64_t node);
 /* Whether this linked node has a different history: see identity.h. */
 bool core_is_foreign(const struct core *c, uint64_t node);
+/* A linked member that was restored from a backup after this node's data was
+ * written, or 0. This node must not serve or fire meanwhile, because its rejoin
+ * will delete what it stores. */
+uint64_t core_successor(const struct core *c);
 /* A member was reached at the address in the member list, and not at its stored
  * one. The leader then adopts the list's addresses. */
 void core_relocate(struct core *c);

@@ -58,7 +58,9 @@ void core_grow_status(const struct core *c, struct cluster_status *out)
     out->holdings = own_holdings(c);
     uint64_t foreign = out->forked != 0 ? out->forked : out->foreign;
     if (foreign != 0) {
-        out->foreign_node = (uint64_t)__builtin_ctzll(foreign);
+        out->foreign_node = out->successor != 0
+                                ? out->successor
+                                : (uint64_t)__builtin_ctzll(foreign);
         out->foreign_holdings = f->peers[out->foreign_node].said.holdings;
     }
     if (f->may_found && !f->cluster_seen) {
@@ -85,6 +87,19 @@ static void describe(char *out, size_t size, const struct cluster_holdings *h)
 void cluster_describe_conflict(const struct cluster_status *s, char *out,
                                size_t size)
 {
+    if (s->successor != 0 && s->successor == s->foreign_node) {
+        (void)snprintf(
+            out, size,
+            "node %llu was restored from a backup, and this node (%llu) has "
+            "the data from before that, so it admits no client and fires "
+            "nothing; to keep the restored data, run 'avocetctl cluster rejoin "
+            "HOST' here with the host of node %llu, or avocetd --rejoin. Both "
+            "move this node's data aside. To undo the restore, rejoin that "
+            "node instead, or stop it",
+            (unsigned long long)s->successor, (unsigned long long)s->id,
+            (unsigned long long)s->successor);
+        return;
+    }
     char own[96];
     char other[96];
     describe(own, sizeof own, &s->holdings);
@@ -121,6 +136,7 @@ void core_grow_log_conflict(const struct core *c, uint64_t node)
                                .holdings = own_holdings(c),
                                .foreign_node = node,
                                .forked = c->identity.forked,
+                               .successor = core_successor(c),
                                .halted = identity_halts(c),
                                .foreign_holdings =
                                    c->formation.peers[node].said.holdings};

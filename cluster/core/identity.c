@@ -36,6 +36,10 @@ void identity_report(const struct core *c, struct data_report *out)
         out->used = out->used || c->roster.nodes[id].incarnation != 0;
     }
     scan_unapplied(c, out);
+    if (c->identity.restored_index != 0) {
+        out->restored_index = c->identity.restored_index;
+        memcpy(out->restored_at, c->opt.address, sizeof out->restored_at);
+    }
     if (c->relocating) {
         memcpy(out->moved_to, c->opt.address, sizeof out->moved_to);
     }
@@ -215,6 +219,53 @@ bool identity_admits_message(const struct core *c, struct bytes body)
     }
 }
 
+static bool is_successor(const struct core *c,
+                         const struct consensus_server *member)
+{
+    const struct data_report *peer = &c->identity.peers[member->id];
+    uint64_t others = c->identity.foreign & ~c->identity.forked;
+    /* A restore continues at an index that grows with the date. */
+    if ((others & CLUSTER_NODE_BIT(member->id)) == 0 ||
+        peer->restored_index <= consensus_last(c->raft)) {
+        return false;
+    }
+    /* A node dials only its members, so this one has dialed that member. */
+    if ((peer->members & CLUSTER_NODE_BIT(c->opt.id)) == 0) {
+        return true;
+    }
+    /* Or else it may be a copy elsewhere, or another cluster's volume. */
+    return peer->lineage.nonce == c->lineage.nonce &&
+           strcmp(peer->restored_at, member->address) == 0;
+}
+
+uint64_t core_successor(const struct core *c)
+{
+    if (c->identity.foreign == 0) {
+        return 0;
+    }
+    struct consensus_config config;
+    consensus_configuration(c->raft, &config);
+    for (size_t i = 0; i < config.n; i++) {
+        if (is_successor(c, &config.servers[i])) {
+            return config.servers[i].id;
+        }
+    }
+    return 0;
+}
+
+bool identity_has_met_members(const struct core *c)
+{
+    if (c->now >= c->identity.started_ms + c->opt.first_dial_ms) {
+        return true;
+    }
+    CLUSTER_FOREACH_NODE (id, consensus_members(c->raft)) {
+        if (id != c->opt.id && !c->formation.peers[id].present) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* A removed node stops no cluster. Neither does a disk from before the cluster
  * grew, which runs alone; it is stopped by the others instead. */
 bool identity_halts(const struct core *c)
@@ -227,7 +278,7 @@ bool identity_halts(const struct core *c)
             return true;
         }
     }
-    return false;
+    return core_successor(c) != 0;
 }
 
 void identity_status(const struct core *c, struct cluster_status *out)
@@ -240,6 +291,7 @@ void identity_status(const struct core *c, struct cluster_status *out)
     }
     out->foreign = c->identity.foreign;
     out->forked = c->identity.forked;
+    out->successor = core_successor(c);
     out->halted = identity_halts(c);
     out->ahead_node = peer_beyond_own_log(c);
     CLUSTER_FOREACH_NODE (id, c->linked & ~out->foreign) {

@@ -17,13 +17,19 @@ struct data_report {
     uint64_t applied, applied_term;
     struct lineage lineage;
     char moved_to[CLUSTER_ADDRESS_SIZE]; /* see core_relocate(); else "" */
+    /* Of a node that was itself restored from a backup; else 0 and "". The
+     * greeting carries them apart from the rest. */
+    uint64_t restored_index;
+    char restored_at[CLUSTER_ADDRESS_SIZE];
 };
 
 struct identity {
     struct data_report peers[CLUSTER_NODES_MAX + 1]; /* on the current link */
-    uint64_t foreign; /* peers with another history, bit per id */
-    uint64_t forked;  /* those of them with this cluster's identity */
-    bool changed;     /* the peers have yet to learn of a new epoch */
+    uint64_t foreign;        /* peers with another history, bit per id */
+    uint64_t forked;         /* those of them with this cluster's identity */
+    bool changed;            /* the peers have yet to learn of a new epoch */
+    uint64_t restored_index; /* see core_start */
+    uint64_t started_ms;
 };
 
 void identity_report(const struct core *c, struct data_report *out);
@@ -47,8 +53,10 @@ bool identity_admits_snapshot(const struct core *c, const struct position *p);
 /* False for a Raft message that would overwrite a committed entry, or elect a
  * leader that lacks one. Raft itself excludes both only if no disk forgets. */
 bool identity_admits_message(const struct core *c, struct bytes body);
-/* A member has committed entries that this node's history lacks for good. The
- * node must not serve while it can reach that member. */
+/* Whether every member has greeted this node, or has had the time to. */
+bool identity_has_met_members(const struct core *c);
+/* A member has committed entries that this node's history lacks for good, or is
+ * its successor. The node must not serve while it can reach that member. */
 bool identity_halts(const struct core *c);
 void identity_status(const struct core *c, struct cluster_status *out);
 

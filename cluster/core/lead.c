@@ -12,7 +12,7 @@ enum {
 static bool taking(const struct core *c)
 {
     return core_is_leader(c) && c->transfer_to == 0 &&
-           !consensus_transferring(c->raft);
+           !consensus_transferring(c->raft) && core_successor(c) == 0;
 }
 
 /* One entry of the core's own. */
@@ -188,7 +188,7 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
     bool apart = (n->unlinked & peers) != 0;
     if (apart || !c->ready || !taking(c) || incarnation == n->up_proposed ||
         incarnation <= c->roster.nodes[node].incarnation ||
-        escapes_barriers(c) ||
+        escapes_barriers(c) || !identity_has_met_members(c) ||
         (consensus_serving(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
         return;
     }

@@ -10,6 +10,7 @@
 
 
 #define LOG_RECOVERED "recovered" /* log_start_recovered() */
+#define LOG_RESTORED  "restored"  /* log_start_restored() */
 
 static int broken(char *error, const char *what, int rc)
 {
@@ -73,10 +74,10 @@ static int check_identity(struct entry_log *log, uint64_t id,
     return 0;
 }
 
-static int read_incarnation(struct entry_log *log, uint64_t *out)
+static int read_number(struct entry_log *log, const char *name, uint64_t *out)
 {
     struct buf b = {0};
-    int rc = entry_log_meta_get(log, LOG_INCARNATION, &b);
+    int rc = entry_log_meta_get(log, name, &b);
     if (rc == 0) {
         struct reader r = reader_of(buf_bytes(&b));
         *out = reader_u64(&r);
@@ -92,6 +93,14 @@ void log_start_recovered(struct entry_log_batch *b, struct buf *value,
     buf_add_u32(value, origin);
     buf_add_u32(value, replaces);
     b->meta = LOG_RECOVERED;
+    b->meta_value = buf_bytes(value);
+}
+
+void log_start_restored(struct entry_log_batch *b, struct buf *value,
+                        uint64_t index)
+{
+    buf_add_u64(value, index);
+    b->meta = LOG_RESTORED;
     b->meta_value = buf_bytes(value);
 }
 
@@ -153,13 +162,17 @@ int log_start_read(struct log_start *out, struct entry_log *log, uint64_t id,
     if (rc != 0) {
         return broken(error, "vote", rc);
     }
-    rc = read_incarnation(log, &out->incarnation);
+    rc = read_number(log, LOG_INCARNATION, &out->incarnation);
     if (rc != 0) {
         return broken(error, LOG_INCARNATION, rc);
     }
     rc = read_recovered(log, out);
     if (rc != 0) {
         return broken(error, LOG_RECOVERED, rc);
+    }
+    rc = read_number(log, LOG_RESTORED, &out->restored_index);
+    if (rc != 0) {
+        return broken(error, LOG_RESTORED, rc);
     }
     uint64_t first = 0;
     uint64_t last = 0;

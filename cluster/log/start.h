@@ -12,6 +12,7 @@ struct log_start {
     uint64_t term, voted_for;
     uint64_t incarnation;
     uint32_t origin, replaces;   /* see log_start_recovered(); 0: never was */
+    uint64_t restored_index;     /* see log_start_restored(); 0: never was */
     struct core_record *records; /* payloads are copies */
     size_t n, cap;
 };
@@ -39,5 +40,8 @@ void log_start_close(struct log_start *s);
  * `origin`, out of another one. `value` is to live until the commit. */
 void log_start_recovered(struct entry_log_batch *b, struct buf *value,
                          uint32_t origin, uint32_t replaces);
+/* The same for a node whose log begins with a backup, at `index`. */
+void log_start_restored(struct entry_log_batch *b, struct buf *value,
+                        uint64_t index);
 
 #endif

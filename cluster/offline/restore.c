@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/rand.h"
 #include "cluster/core/entry.h"
+#include "cluster/log/start.h"
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
 
@@ -49,12 +50,15 @@ static int begin_log(const struct offline_options *opt, const struct places *p,
                                 .term = at->term,
                                 .wipe = true,
                                 .wipe_next = at->index + 1};
+    struct buf value = {0};
+    log_start_restored(&b, &value, at->index);
     int rc = open_log(opt, p, &log, error);
     if (rc == 0) {
         rc = entry_log_commit(log, &b);
         rc = rc == 0 ? 0 : broken(error, p->log, rc);
         entry_log_close(log);
     }
+    buf_close(&value);
     return rc;
 }
 

@@ -70,7 +70,7 @@ _avocetctl() {
         --config'[Configuration file of the stopped node]:FILE:_files' \
         --yes'[Do not ask for confirmation]' \
         --inspect'[Only show the last log term and index]' \
-        --paused'[Pause the sinks of the backup and all bridges]' \
+        --paused'[Pause the sinks of the backup and all bridges, instead of freezing the cluster]' \
         --frozen'[Hold time-outs, expiry, retention and deliveries, and refuse messages that must be stored, until '\''cluster unfreeze'\'']' \
         --all'[Select every dead letter of the queue]' \
         --with-payments'[With --name, also select the payment that has settled that time-out]' \

@@ -66,7 +66,7 @@ class SingleNodeTest(CancellationCase):
         backup = self.backup(self.node)
         self.assertEqual(self.node.terminate(), 0)
         shutil.rmtree(data)
-        run(*self.node.command(), "--restore", backup)
+        run(*self.node.command(), "--restore", backup, "--paused")
         self.start_and_check((0, 1))
 
 

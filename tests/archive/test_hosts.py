@@ -128,6 +128,7 @@ class HostsTest(PackageCase):
         as_user(a, "sudo avocetctl cluster restore --yes saved")
         for host in (b, c):
             as_user(host, "sudo avocetctl cluster rejoin --yes a.test")
+        as_user(a, "sudo avocetctl cluster unfreeze")
         self.assertEqual(as_user(c, consume), "a\nb\nc\n")
         self.assert_sink_delivers(c, log, "restored")
         self.assert_voters(c, "a.test", "b.test", "c.test")

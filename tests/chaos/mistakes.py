@@ -175,7 +175,8 @@ def restore_cluster(c, r):
         # The kernel would still send what the dead process had written.
         command("ss", "-N", "n%d" % n.number, "--kill", "--tcp", "sport", "=", ":%d" % n.mqtt)
     silence_mqtt(c, "del")
-    command(*r.choice(voters(c)).command(), "--restore", os.path.join(c.disks, "backup"))
+    command(*r.choice(voters(c)).command(), "--paused", "--restore",
+            os.path.join(c.disks, "backup"))
     yield 0, 1
 
 

@@ -565,12 +565,14 @@ class ProcessTest(unittest.TestCase):
         def retain(payload):
             mqtt.Client(release.ports[1883][0]).publish("state", payload, qos=1, retain=True)
 
-        def rejoin_others_and_expect(payload):
+        def rejoin_others_and_expect(payload, frozen=False):
             for pod in (1, 2):
                 release.offline(pod, "avocetd", "--config", "/etc/avocet/avocet.conf", "--rejoin",
                                 "--yes")
             release.upgrade(config=CONFIG)
             release.wait_for_members(3)
+            if frozen:
+                release.control("cluster", "unfreeze")
             client = mqtt.Client(release.ports[1883][2])
             client.subscribe("state")
             self.assertEqual(client.message(60).payload, payload)
@@ -584,7 +586,7 @@ class ProcessTest(unittest.TestCase):
         release.offline(0, "sh", "-c", "cd /var/lib/avocet && mkdir old && mv log state old")
         with open(release.dir / "backup", "rb") as backup:
             release.offline(0, "avocetctl", "restore", "-", stdin=backup)
-        rejoin_others_and_expect(b"saved")
+        rejoin_others_and_expect(b"saved", frozen=True)
 
         retain(b"newer")
         release.upgrade(config=CONFIG, maintenance=ALL_PODS)

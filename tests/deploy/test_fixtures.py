@@ -23,6 +23,8 @@ class FixturesTest(stored_checks.Checks):
                     # The state also survives being written again by this version.
                     self.assertEqual(node.terminate(), 0)
                     cluster.start()
+                    if restored:
+                        node.unfreeze()
                     self.assert_state(node, level, restored)
                     self.assertTrue(self.get(node, "configs/durable_queues")["effective"])
 

@@ -35,7 +35,7 @@ class InterruptionTest(unittest.TestCase):
         ctl(node, "backup", backup)
         for done in range(len(renames) + 1):
             subprocess.run([PROGRAMS / "avocetd", "-c", node.config, "--prepare", "--restore",
-                            backup], check=True, stdout=subprocess.DEVNULL, timeout=60)
+                            backup, "--paused"], check=True, stdout=subprocess.DEVNULL, timeout=60)
             ctl(node, "publish", "--retain", "--qos", "1", "later", "x")
             node.kill()
             for source, target in renames[:done]:
@@ -65,7 +65,8 @@ class RestoreTest(PackageCase):
             self.assertIn(REJOIN, as_user(b, RESTORE + " --yes", status=1))
             self.assertIn("on the other hosts", as_user(a, REJOIN + " --yes", status=1))
             as_user(b, REJOIN + " --yes")
-            self.assertEqual(self.stored(others[0]), "newer")
+            self.assertIn("before a restore", as_user(
+                others[0], "sudo avocetctl cluster rejoin d.test --yes", status=1))
             others[-1].run("systemctl stop avocet")
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 list(pool.map(lambda host: as_user(host, REJOIN + " --yes"), others))
@@ -171,6 +172,7 @@ class RestoreTest(PackageCase):
 
         a.run(f"systemctl stop avocet; echo damaged >{DATA}/state/data.mdb")
         as_user(a, "sudo cat BACKUP_FILE | sudo avocetctl cluster restore --yes -")
+        as_user(a, "sudo avocetctl cluster unfreeze")
         self.assertEqual(self.stored(a), "saved")
 
     def test_the_salvage_procedure_twice(self):

@@ -187,6 +187,7 @@ class RollbackTest(stored_checks.Checks):
             self.assertRegex(refused.stdout, BACKUP_CAUSE)
             self.assertNotRegex(refused.stdout, HARMFUL_ADVICE)
             self.assertEqual(restored.returncode, 0, restored.stdout)
+            node.unfreeze()
             self.assert_receives(self.resume(node, "later"), LATER)
 
     def add_member(self, leader, node):

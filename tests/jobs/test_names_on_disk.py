@@ -67,6 +67,7 @@ class AnswersTest(unittest.TestCase):
             self.assertEqual(daemon(node, "--restore", path).returncode, 0)
             node.start()
             node.wait_serving(PATIENCE_S)
+            node.unfreeze()
             self.assertEqual(gauge(node, "ended_names"), 5000)
             self.assertEqual([n for n in range(0, 5100, 100) if not is_remembered(node, n)], [5000])
 

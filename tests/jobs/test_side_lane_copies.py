@@ -77,7 +77,7 @@ class CopyTest(SalvageCase):
         shutil.rmtree(path(node, ""))
         offline(node, "restore", file)
         node.start()
-        node.wait_serving()
+        node.unfreeze()
         self.expect_jobs(node, retries)
 
     @deep_only

@@ -72,6 +72,7 @@ class FailureTest(StepCase):
                 shutil.rmtree(data / name)
             self.offline(node, "restore", backup)
             other.start()
+            node.unfreeze()
             self.assert_known(node)
             node.kill()
             self.offline(node, "salvage", data / "salvaged")

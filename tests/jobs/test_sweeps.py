@@ -61,6 +61,7 @@ class SweepTest(KeyCase):
         shutil.rmtree(path(node, ""))
         offline(node, "restore", self.backup)
         self.cluster.start()
+        node.unfreeze()
 
     def compare_replicas(self):
         def hashes():

@@ -425,6 +425,7 @@ class RestoreTest(NamesCase):
         subprocess.run(self.node.command() + ["--restore", backup], check=True, timeout=60,
                        env=os.environ | self.node.env, capture_output=True)
         self.cluster.start()
+        self.node.unfreeze()
         self.assertEqual(self.pay(200, "paid", user=till), {"duplicate": True})
         self.assertTrue(self.put("paid", till, delay_s=1, once=True)["duplicate"])
         self.assertEqual(self.pay(409, "late", user=till)["timeout_state"], "fired")

@@ -308,6 +308,7 @@ class DeletedTest(unittest.TestCase):
             node.terminate()
             self.assertEqual(daemon(node, "--restore", volume(node, "backup")).returncode, 0)
             cluster.start()
+            node.unfreeze()
             self.assertEqual(consume(node), sent)
 
     @deep_only

@@ -70,7 +70,7 @@ class RestoreTest(ClockCase):
             step(shop, f"$delayed/900;id={order}/jobs/{order}")
         self.back_up()
 
-        self.assertRegex(self.restore(DAY, "--frozen"),
+        self.assertRegex(self.restore(DAY),
                          r"(?s)1d.* ago.*fire: 3 of 3.*expire: 2 .*retention: 2.*cluster unfreeze")
         self.restart(DAY)
         shop = self.connect(username="shop")
@@ -119,7 +119,7 @@ class RestoreTest(ClockCase):
                 --json '{{"topic": "jobs/{name}", "payload": "x", "delay_s": 900}}' \
                 $AVOCET_URL/api/v5/mqtt/delayed/names/{name}""")
         self.back_up()
-        self.restore(DAY, "--frozen")
+        self.restore(DAY)
         pathlib.Path(self.cluster.dir, "ended.txt").write_text("newer\npaid\n")
         self.shell(re.search("`(xargs .*)`", (ROOT / "docs/operations/backup.md").read_text())[1])
         self.assertEqual(set(self.pending()), {"jobs/open"})
@@ -176,7 +176,7 @@ class RestoreTest(ClockCase):
         self.back_up()
         ids = run_jobs()
         for later_s in (0, 0, -10000 * DAY, -10000 * DAY):
-            self.restore(later_s)
+            self.restore(later_s, "--paused")
             ids |= run_jobs()
         self.assertEqual(len(ids), 500)
 
@@ -200,7 +200,9 @@ class RestoreTest(ClockCase):
         self.restart(noon_s + 2 * DAY)
         original = receive()
         self.assertEqual(len(original), 3)
-        self.assertIn("restore with --frozen", self.restore(noon_s + 3 * DAY))
+        self.assertRegex(self.restore(noon_s + 3 * DAY), "(?s)cluster unfreeze.*Reconcile")
+        self.assertRaises(queue.Empty, server.ids.get, timeout=2)
+        self.node.unfreeze()
         self.assertEqual(receive(), original)
 
 

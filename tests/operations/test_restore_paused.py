@@ -40,7 +40,7 @@ class RestoreTest(unittest.TestCase):
             node.write_config(cluster.nodes)
 
             self.assertRegex(self.restore(node, backup).stderr,
-                             r"(?s)warning.*sink shop.*bridge north.*--paused")
+                             r"(?s)warning.*unfreeze.*sink shop.*bridge north")
             paused = self.restore(node, backup, "--paused")
             self.assertEqual(paused.stderr, "")
             self.assertRegex(paused.stdout, r"(?s)sinks resume shop.*bridges resume")
@@ -55,6 +55,7 @@ class RestoreTest(unittest.TestCase):
             cluster.start()
             status = json.loads(ctl(node, "sinks", "show", "shop", "--json").stdout)["status"]
             self.assertEqual((status["state"], status["backlog"]), ("paused", 1))
+            node.unfreeze()
             self.assertEqual(called(1), [])
 
             ctl(node, "bridges", "resume")

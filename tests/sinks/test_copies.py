@@ -78,7 +78,7 @@ class CopyTest(SalvageCase):
         shutil.rmtree(path(node, ""))
         offline(node, "restore", file)
         node.start()
-        node.wait_serving()
+        node.unfreeze()
         self.expect_all(node)
 
     def test_a_snapshot(self):

@@ -173,6 +173,7 @@ class PathsTest(IdentityCase):
         shutil.rmtree(os.path.join(self.node.dir, "data"))
         ctl(None, "restore", "--config", self.node.config, backup)
         self.cluster.start()
+        self.node.unfreeze()
         # A schedule skips the times that it has missed, so its second firing is a new one.
         self.assertEqual(sorted(before & firings(3)), sorted(before)[:2])
 

@@ -221,6 +221,12 @@ class Node:
         except AssertionError as error:
             raise AssertionError("%s\n%s" % (error, self.tail())) from None
 
+    def unfreeze(self):
+        """After a restore. Waits until the node serves."""
+        self.wait_serving(60)
+        wait_until(lambda: self.api("/api/v5/cluster/unfreeze", "POST")[0] == 204, 60,
+                   "the cluster is unfrozen")
+
     def tail(self):
         with open(self.log, errors="replace") as f:
             return "".join(f.readlines()[-15:])

@@ -298,6 +298,7 @@ class SmallNodeTest(ShortageCase):
                 disks.enter_context(small_disk(data(node), 128))
             self.assertEqual(offline(c.nodes[0], "restore", file).returncode, 0)
             c.start()
+            c.nodes[0].unfreeze()
             wait_until(lambda: all(is_voter(c, node) for node in c.nodes), PATIENCE_S, "all vote")
             await_alarm(c.leader(), TOO_HIGH)
             time.sleep(REVIEW_S)

@@ -281,7 +281,7 @@ class BackupTest(Storage):
                 self.assertIn("the backup cannot be used", done.stderr)
             self.succeeds(offline(node, "restore", file))
             node.start()
-            node.wait_serving()
+            node.unfreeze()
             self.assertEqual(kept(node), set(range(30)))
             s = mqtt.Client(node.mqtt, "away", clean=False)
             self.assertTrue(s.connack.present)

@@ -109,10 +109,12 @@ const struct ctl_command commands_cluster[] = {
             "confirmation, it restarts the node as a new cluster with that "
             "data. The previous data moves to replaced-N in the data "
             "directory. A repeat returns to the backup again.\n"
+            "The cluster is frozen until 'cluster unfreeze', unless you add "
+            "--paused.\n"
             "It is refused while another node runs. With --force, the other "
             "nodes may keep running; the messages that they acknowledge until "
-            "they rejoin are lost.",
-        .examples = "sudo avocetctl cluster restore --frozen avocet.backup",
+            "they reach this node are lost.",
+        .examples = "sudo avocetctl cluster restore avocet.backup",
     },
     {
         .name = "cluster rejoin",
@@ -211,7 +213,7 @@ const struct ctl_command commands_cluster[] = {
     {
         .name = "cluster unfreeze",
         .run = ctl_cluster_unfreeze,
-        .summary = "Resume the cluster after 'restore --frozen'",
+        .summary = "Resume the cluster after a restore",
         .details = "Deliveries resume, and everything that is overdue fires or "
                    "expires. Paused queues, sinks and bridges stay paused.",
         .examples = "avocetctl cluster unfreeze",

@@ -77,14 +77,14 @@ const struct ctl_command commands_data[] = {
                    "read from standard input. To replace the data of an "
                    "installed node, use 'cluster restore'.\n"
                    "Reports the backup's age, and what would fire or expire. "
-                   "Use --frozen to cancel outdated time-outs first.\n"
-                   "When the node starts, its sinks and bridges call the same "
+                   "The cluster is frozen until 'cluster unfreeze', so that "
+                   "you can cancel outdated time-outs first.\n"
+                   "After that, its sinks and bridges call the same "
                    "destinations as the original's. Use --paused for a copy, "
                    "and 'sinks resume' and 'bridges resume' to end the pause.\n"
                    "Runs 'avocetd --restore'. It needs write access to the "
                    "node's files, but no password, and does not accept --url.",
-        .examples = "sudo -u avocet avocetctl restore --frozen - "
-                    "<avocet.backup\n"
+        .examples = "sudo -u avocet avocetctl restore - <avocet.backup\n"
                     "avocetctl restore --paused --config copy.conf "
                     "avocet.backup",
     },

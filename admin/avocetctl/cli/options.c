@@ -98,11 +98,13 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_INSPECT] = {"inspect", 0, NULL, AT(inspect),
                         "Only show the last log term and index."},
     [OPTION_PAUSED] = {"paused", 0, NULL, AT(paused),
-                       "Pause the sinks of the backup and all bridges."},
+                       "Pause the sinks of the backup and all bridges, "
+                       "instead of freezing the cluster."},
     [OPTION_FROZEN] = {"frozen", 0, NULL, AT(frozen),
                        "Hold time-outs, expiry, retention and deliveries, and "
                        "refuse messages that must be stored, until "
-                       "'cluster unfreeze'."},
+                       "'cluster unfreeze'. This is the default without "
+                       "--paused."},
     [OPTION_ALL] = {"all", 0, NULL, AT(all),
                     "Select every dead letter of the queue."},
     [OPTION_WITH_PAYMENTS] = {"with-payments", 0, NULL, AT(with_payments),

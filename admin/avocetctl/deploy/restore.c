@@ -171,10 +171,9 @@ static int check_peers_stopped(const struct local_node *node)
         rc = control_error(
             "the old cluster is still running on %.*s; " UNCHANGED ". Run "
             "'sudo systemctl stop avocet' there, and repeat this command. Or "
-            "add --force to replace this node's data anyway: until they "
-            "rejoin, those "
-            "nodes can still fire time-outs, and acknowledge messages that are "
-            "then LOST",
+            "add --force to replace this node's data anyway: until they reach "
+            "it, those nodes can still fire time-outs, and acknowledge "
+            "messages that are then LOST",
             (int)running.len, (const char *)running.data);
     }
     buf_close(&running);
@@ -194,10 +193,7 @@ static void print_next_steps(const struct local_node *node,
             complete = false;
         }
     }
-    if (!complete) {
-        puts("Until then, keep their nodes stopped. They have the old data, "
-             "and messages that they accept do not reach this cluster.");
-    } else if (json_is_true(json_object_get(cluster, "frozen"))) {
+    if (complete && json_is_true(json_object_get(cluster, "frozen"))) {
         puts("The cluster is frozen. Reconcile it (operations/backup.md), and "
              "then run: sudo avocetctl cluster unfreeze");
     }
@@ -239,6 +235,12 @@ static int restore(const struct control *c, const struct local_node *node,
 
 /* ---- the other hosts */
 
+/* The source's cluster waits for this node's restore to be undone. */
+static bool is_halted_by(const struct local_node *node, const json_t *source)
+{
+    return json_integer_value(json_object_get(source, "successor")) == node->id;
+}
+
 static int check_source(const struct local_node *node, const char *host,
                         const json_t *source)
 {
@@ -247,7 +249,13 @@ static int check_source(const struct local_node *node, const char *host,
                              "on the other hosts",
                              host, node->id);
     }
-    if (!has_quorum(source)) {
+    if (json_integer_value(json_object_get(source, "successor")) != 0 &&
+        !is_halted_by(node, source)) {
+        return control_error("%s has the data from before a restore; name the "
+                             "host that was restored",
+                             host);
+    }
+    if (!has_quorum(source) && !is_halted_by(node, source)) {
         return control_error("%s has no quorum, so it cannot send its data; "
                              "name the host that was restored or recovered, "
                              "and start the nodes that have joined it",
@@ -284,12 +292,13 @@ static int check_quorum_remains(const struct local_node *node, const char *host,
 {
     unsigned voters = 0;
     unsigned remaining = 0;
+    const char *usable = is_halted_by(node, source) ? "linked" : "live";
     for (unsigned id = 1; id <= CERTS_NODES_MAX; id++) {
         const json_t *member = survey_member(source, id);
         if (json_is_true(json_object_get(member, "voter"))) {
             voters++;
             remaining +=
-                id != node->id && json_is_true(json_object_get(member, "live"));
+                id != node->id && json_is_true(json_object_get(member, usable));
         }
     }
     const json_t *self = survey_member(source, node->id);
@@ -297,9 +306,10 @@ static int check_quorum_remains(const struct local_node *node, const char *host,
         remaining <= voters / 2) {
         return control_error(
             "this node is already a voter in the cluster of "
-            "%s, which has no quorum without its data; " UNCHANGED
-            ". Start this node if it is stopped",
-            host);
+            "%s, which has no quorum without its data; " UNCHANGED ". Start %s",
+            host,
+            is_halted_by(node, source) ? "its other nodes"
+                                       : "this node if it is stopped");
     }
     return DONE;
 }

@@ -77,6 +77,7 @@ void api_cluster_get(struct request *q)
             ? json_null()
             : json_sprintf("%016llx", (unsigned long long)s->identity));
     set(o, "origin", json_uint(s->origin));
+    set(o, "successor", json_uint(s->successor));
     set(o, "state_bytes", json_uint(s->holdings.state_bytes));
     set(o, "description", json_string(""));
     set(o, "nodes", nodes);

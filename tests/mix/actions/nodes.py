@@ -87,7 +87,7 @@ def restore(world):
     for node in world.cluster.nodes:
         stop(world, node)
         wipe(node)
-    flags = world.pick(([], ["--frozen"], ["--paused"]))
+    flags = world.pick(([], ["--frozen", "--paused"], ["--paused"]))
     world.log(f"restore {flags}")
     subprocess.run([AVOCETCTL, "restore", *flags, "--config",
                     world.pick(world.cluster.nodes).config, path],

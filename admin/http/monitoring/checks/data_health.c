@@ -18,6 +18,9 @@ const char *data_health_obstacle(const struct cluster_status *s)
     if (s->lease) {
         return NULL;
     }
+    if (s->successor != 0) {
+        return "another member was restored from a backup";
+    }
     if (s->halted) {
         return "another member has a different history";
     }
