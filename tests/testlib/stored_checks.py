@@ -301,8 +301,8 @@ class Checks(unittest.TestCase):
         self.assert_receives(worker, [])
         worker.disconnect()
 
-    def assert_group_has(self, node, group, expected):
-        worker = mqtt.Client(node.mqtt, version=5)
+    def assert_group_has(self, node, group, expected, user=None):
+        worker = team_member(node, user) if user else mqtt.Client(node.mqtt, version=5)
         worker.subscribe(group, 1)
         self.assert_receives(worker, expected)
         worker.disconnect()
@@ -322,7 +322,8 @@ class Checks(unittest.TestCase):
         for name in ("settled", "cancelled", "fired"):
             self.assertIn(pairs(timeout_state=name), settle(node, name, "second").body)
         self.assertEqual(settle(node, "pending", "first").reason, 0)
-        self.assert_group_has(node, "$queue/market/paid", [b"settled", b"logged", b"pending"])
+        self.assert_group_has(node, "$queue/market/paid", [b"settled", b"logged", b"pending"],
+                              user="cashier")
 
     def assert_job_requests(self, node):
         self.assertIn("card declined", control(node, "dead-letters", "list", FAILED_GROUP))
