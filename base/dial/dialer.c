@@ -38,6 +38,7 @@ struct candidate {
     struct channel channel;
     struct event *event;
     bool is_answered; /* the peer has sent something */
+    bool has_replied; /* the hello has continued after that */
     void *hello;
     struct buf in;
 };
@@ -106,6 +107,7 @@ static void hang_up(struct candidate *c)
     }
     buf_close(&c->in);
     c->is_answered = false;
+    c->has_replied = false;
     c->stage = STAGE_FAILED;
 }
 
@@ -170,13 +172,15 @@ static int exchange_hello(struct candidate *c)
         watch(c, 0);
         return 0;
     }
-    if (c->hello == NULL) {
+    const bool is_first_step = c->hello == NULL;
+    if (is_first_step) {
         c->hello = hello->begin(hello->ctx, d->opt.node, d->opt.worker);
     } else if (receive(c) < 0) {
         return -1;
     }
     struct buf out = {0};
     int rc = hello->step(c->hello, &c->in, &out);
+    c->has_replied |= !is_first_step && out.len > 0;
     if (rc < 0) {
         rc = fail(c, hello->why(c->hello));
     } else if (out.len > 0 && channel_send(&c->channel, out.data, out.len) !=
@@ -339,6 +343,32 @@ static void win(struct candidate *c)
     buf_close(&rest);
 }
 
+/* Without TLS and a secret, the node accepts a connection at its first message,
+ * so pausing comes too late. Another hello may then replace this one there. */
+static bool may_be_replaced(const struct candidate *c)
+{
+    const struct dialer *d = c->dialer;
+    for (size_t i = 0; i < d->count && !c->has_replied; i++) {
+        if (&d->candidates[i] != c && d->candidates[i].hello != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Closes every connection, and dials only this candidate. May free it. */
+static void dial_alone(struct candidate *c)
+{
+    struct dialer *d = c->dialer;
+    for (size_t i = 0; i < d->count; i++) {
+        hang_up(&d->candidates[i]);
+    }
+    d->favorite = c;
+    d->progress_ms = clock_boot_ms() - d->began_ms;
+    dial(c);
+    advance(d);
+}
+
 static void on_socket(evutil_socket_t fd, short what, void *arg)
 {
     struct candidate *c = arg;
@@ -352,6 +382,8 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
     int rc = shake_hands(c);
     if (rc < 0) {
         advance(d);
+    } else if (rc > 0 && may_be_replaced(c)) {
+        dial_alone(c);
     } else if (rc > 0) {
         win(c);
     } else if (!c->is_repeated) {

@@ -31,7 +31,7 @@ static atomic_uint lookups;
 static atomic_bool name_has_dead_address;  /* before NAMED_IP */
 static atomic_bool name_has_spare_address; /* between those two */
 static bool hello_succeeds;
-static bool hello_replies; /* to each byte, and ends at a '!' */
+static bool hello_replies; /* to each byte, and ends at a '!' or a '.' */
 
 static struct event_base *base;
 static struct mesh *mesh;
@@ -79,8 +79,10 @@ static int hello_step(void *hello, struct buf *in, struct buf *out)
     if (!hello_replies || in->len == 0) {
         return hello_succeeds;
     }
-    bool is_accepted = in->data[0] == '!';
-    buf_add(out, in->data, in->len);
+    bool is_accepted = in->data[0] == '!' || in->data[0] == '.';
+    if (in->data[0] != '.') { /* which gets no reply */
+        buf_add(out, in->data, in->len);
+    }
     buf_clear(in);
     return is_accepted;
 }
@@ -421,6 +423,31 @@ Test(dial, only_one_answered_connection_continues_its_hello)
     close(first);
     await_start(second);
     close(second);
+}
+
+/* Without a secret, a distant node accepts both before its first answer is
+ * back, and keeps only the second. */
+Test(dial, a_hello_of_one_round_is_repeated_alone_if_another_was_sent)
+{
+    hello_replies = true;
+    announce_peer(PEER_NAME);
+    int first = next_connection(named_listener);
+    int second = next_connection(linked_listener);
+    turn();
+    cr_assert_eq(send(first, ".", 1, MSG_NOSIGNAL), 1);
+    int alone = next_connection(named_listener);
+    cr_assert_eq(recv(first, &(char){0}, 1, MSG_DONTWAIT), 0);
+    cr_assert_eq(recv(second, &(char){0}, 1, MSG_DONTWAIT), 0);
+    for (int i = 0; i < 80; i++) {
+        turn();
+    }
+    cr_assert_lt(accept(linked_listener, NULL, NULL), 0);
+
+    cr_assert_eq(send(alone, ".", 1, MSG_NOSIGNAL), 1);
+    await_start(alone);
+    close(first);
+    close(second);
+    close(alone);
 }
 
 Test(dial, an_ipv6_address_needs_no_brackets)
