@@ -99,16 +99,28 @@ static const char *dialed_address(const struct link *k)
     return k->dials_fallback ? k->fallback : k->address;
 }
 
-/* The attempt to come up failed: a reason is not logged twice in a row. The
- * fallback gets an attempt of its own, because it must not win a race against
- * the member's address: it may be that of a replaced host. */
+/* Reasons alternate: a host that is switched off gives both time-outs and
+ * routing errors, and each address of a name may fail in its own way. */
+static bool was_logged(const struct link *k, uint64_t reason)
+{
+    for (unsigned i = 0; i < k->logged && i < LINK_REASONS_MAX; i++) {
+        if (k->reasons[i] == reason) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The attempt to come up failed: each reason is logged once for each address.
+ * The fallback gets an attempt of its own, because it must not win a race
+ * against the member's address: it may be that of a replaced host. */
 static void link_failed(struct link *k)
 {
     const char *why = dialer_why(k->dialer);
     const char *address = dialed_address(k);
-    uint64_t reason = hash_bytes(why, strlen(why));
-    if (k->reasons[k->dials_fallback] != reason) {
-        k->reasons[k->dials_fallback] = reason;
+    uint64_t reason = hash_bytes(why, strlen(why)) + k->dials_fallback;
+    if (!was_logged(k, reason)) {
+        k->reasons[k->logged++ % LINK_REASONS_MAX] = reason;
         log_warning("cluster",
                     "cannot reach peer_node=%llu address=%s reason=\"%s\"",
                     (unsigned long long)k->node,
@@ -134,7 +146,7 @@ static void link_down(struct link *k, const char *why)
 static void link_came_up(struct link *k)
 {
     k->state = LINK_UP;
-    memset(k->reasons, 0, sizeof k->reasons);
+    k->logged = 0;
     k->hint[0] = '\0';
     k->heard_ms = clock_mono_ms();
     k->spoke_ms = k->heard_ms;
@@ -438,7 +450,7 @@ static void link_set_member(struct link *k, const char *address)
     if (k->state != LINK_UP) {
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
         k->dials_fallback = false;
-        memset(k->reasons, 0, sizeof k->reasons);
+        k->logged = 0;
         link_release(k);
         link_schedule(k);
     }

@@ -7,6 +7,8 @@
 #include "cluster/net/link.h"
 #include "cluster/net/link_host.h"
 
+#define LINK_REASONS_MAX 8U
+
 enum link_state {
     LINK_IDLE,    /* no connection; due: when to dial, UINT64_MAX never */
     LINK_DIALING, /* due: give up */
@@ -23,7 +25,8 @@ struct link {
     enum link_state state;
     bool broken;         /* while up: to be reset at the next flush */
     bool dials_fallback; /* in this attempt, or the next */
-    uint64_t reasons[2]; /* by dials_fallback: hash of the last logged one */
+    uint64_t reasons[LINK_REASONS_MAX]; /* hashes of the last logged failures */
+    unsigned logged;                    /* failures since it was last up */
     struct channel channel;
     struct event *readable;
     struct event *writable;

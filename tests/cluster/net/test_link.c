@@ -8,6 +8,7 @@
 #include "cluster/common/message.h"
 #include "cluster/net/gate.h"
 #include "tests/base/tls/tls_fixture.h"
+#include "tests/support/logging.h"
 #include "tests/support/port.h"
 
 #include <criterion/criterion.h>
@@ -15,6 +16,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #define PATIENCE_MS 10000u
@@ -369,6 +371,52 @@ Test(link, a_host_that_is_refused_after_the_hello_backs_off)
     run_until(&one, &two, both_up);
     end_close(&one);
     end_close(&two);
+}
+
+static int broken_listener;
+
+static bool one_is_connected(void)
+{
+    return poll(&(struct pollfd){.fd = broken_listener, .events = POLLIN}, 1,
+                0) == 1;
+}
+
+Test(link, alternating_reasons_are_each_logged_once)
+{
+    FILE *log = tmpfile();
+    log_to(fileno(log),
+           (struct log_options){.mask = LOG_MASK(LOG_LEVEL_WARNING)});
+    end_open(&one, 1, NULL);
+    struct cluster_member broken = {.id = 2};
+    (void)snprintf(broken.address, sizeof broken.address, "127.0.0.1:%u",
+                   port_free());
+    struct endpoint at;
+    cr_assert_eq(endpoint_numeric(broken.address, &at), 0);
+    broken_listener = endpoint_listen(&at);
+    links_members(one.links, &broken, 1);
+    int peers[5];
+    for (int i = 0; i < 5; i++) {
+        run_until(&one, &one, one_is_connected);
+        peers[i] = accept(broken_listener, NULL, NULL);
+        if (i % 2 == 0) {
+            cr_assert_eq(send(peers[i], "no such frame", 13, MSG_NOSIGNAL), 13);
+        }
+        cr_assert_eq(shutdown(peers[i], SHUT_WR), 0);
+    }
+    end_close(&one);
+    log_only(0);
+
+    rewind(log);
+    int failures = 0;
+    for (char line[512]; fgets(line, sizeof line, log) != NULL;) {
+        failures += strstr(line, "cannot reach") != NULL;
+    }
+    cr_assert_eq(failures, 2);
+    for (int i = 0; i < 5; i++) {
+        close(peers[i]);
+    }
+    close(broken_listener);
+    (void)fclose(log);
 }
 
 Test(link, a_full_queue_resets_the_link)
