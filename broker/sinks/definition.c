@@ -116,6 +116,19 @@ static int check_where(const json_t *list, char *error)
     return rc;
 }
 
+#define SPREADSHEET_LEVEL 10U
+
+struct sink_requirement sink_requirement_of(const json_t *fields)
+{
+    const char *escaping =
+        json_string_value(json_object_get(fields, "escaping"));
+    if (escaping != NULL && strcmp(escaping, "spreadsheet") == 0) {
+        return (struct sink_requirement){SPREADSHEET_LEVEL,
+                                         "escaping=spreadsheet"};
+    }
+    return (struct sink_requirement){0};
+}
+
 bool sink_field_is_common(const char *name)
 {
     for (size_t i = 0; i < COUNT(common_fields); i++) {

@@ -30,6 +30,13 @@ struct sink_definition {
 /* Is this a field of the options that no destination gets? */
 bool sink_field_is_common(const char *name);
 
+/* The feature level from which every node can run a sink with these fields. */
+struct sink_requirement {
+    unsigned level;      /* 0: any */
+    const char *feature; /* what needs it; static */
+};
+struct sink_requirement sink_requirement_of(const json_t *fields);
+
 /* Returns 0, or -1 with an error. Close the definition in both cases. */
 int sink_definition_load(struct sink_definition *out, struct bytes options,
                          char *error);

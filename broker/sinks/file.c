@@ -234,8 +234,26 @@ static bool creates(const struct machine *m, const struct file_sink *s,
     return !presence_filter_is_void(record->filter);
 }
 
+static bool is_due(const struct file_sink *s, const struct sink_record *record,
+                   unsigned level, unsigned done_level)
+{
+    json_t *fields = json_loadb((const char *)record->options.p,
+                                record->options.len, 0, NULL);
+    const struct sink_requirement need = sink_requirement_of(fields);
+    json_decref(fields);
+    if (need.level > level) {
+        log_warning("config",
+                    "the file's definition of sink=%s does not apply yet: %s "
+                    "needs cluster feature level %u; finish upgrading all "
+                    "nodes",
+                    s->name, need.feature, need.level);
+        return false;
+    }
+    return done_level == 0 || need.level > done_level;
+}
+
 void sink_file_propose(const struct sink_file *f, struct replica *r,
-                       bool reloaded)
+                       unsigned done_level, bool reloaded)
 {
     for (size_t i = 0; i < f->count; i++) {
         const struct file_sink *s = &f->sinks[i];
@@ -243,6 +261,10 @@ void sink_file_propose(const struct sink_file *f, struct replica *r,
         struct sink_record stored;
         bool valid = sink_record_decode(&record, buf_bytes(&s->record));
         assert(valid);
+        if (!is_due(s, &record, machine_level(replica_machine(r)),
+                    done_level)) {
+            continue;
+        }
         bool exists =
             sink_find(replica_machine(r), bytes_str(s->name), &stored);
         if (exists ? !replaces(s, &record, &stored)

@@ -18,9 +18,11 @@ struct sink_file;
  * none. */
 int sink_file_open(struct sink_file **out, const struct config *cfg,
                    char *error);
-/* On the leader's cluster thread. */
+/* On the leader's cluster thread. It skips the sinks that need a higher feature
+ * level than the cluster has. `done_level` is the cluster's level at the last
+ * call for this file, whose sinks are not proposed again, or 0. */
 void sink_file_propose(const struct sink_file *f, struct replica *r,
-                       bool reloaded);
+                       unsigned done_level, bool reloaded);
 /* On the leader's cluster thread, after a change of the file or the sinks.
  * Updates those marks. `f` may be NULL. */
 void sink_file_mark(const struct sink_file *f, struct replica *r);

@@ -21,9 +21,9 @@ struct sinks {
     uint64_t generation; /* sink_generation() that `v` follows */
 
     const struct sink_file *file; /* NULL: it has no sinks */
-    bool file_pending;            /* it is to be proposed */
-    bool reloaded;                /* while this node led */
-    bool marks_pending;           /* sink_file_mark() is due */
+    unsigned file_level; /* the feature level when it was proposed, or 0 */
+    bool reloaded;       /* while this node led */
+    bool marks_pending;  /* sink_file_mark() is due */
 
     bool stopping;
     struct stop_call *stop; /* waits for the runners; NULL: none does */
@@ -85,7 +85,7 @@ void sinks_set_file(struct sinks *all, const struct sink_file *file)
 {
     all->file = file;
     all->reloaded = all->leading;
-    all->file_pending = file != NULL;
+    all->file_level = 0;
     all->marks_pending = true;
 }
 
@@ -111,9 +111,11 @@ static void lead(struct sinks *all)
         all->marks_pending = false;
         sink_file_mark(all->file, all->replica);
     }
-    if (all->file_pending) {
-        all->file_pending = false;
-        sink_file_propose(all->file, all->replica, all->reloaded);
+    unsigned level = machine_level(replica_machine(all->replica));
+    if (all->file != NULL && level > all->file_level) {
+        sink_file_propose(all->file, all->replica, all->file_level,
+                          all->reloaded);
+        all->file_level = level;
     }
 }
 

@@ -127,6 +127,24 @@ class NodeTest(NodeCase):
         self.wait_for(delivered=1)
         self.assertEqual(self.service.requests[-1].body, b'"t/x","\'=1+1"')
 
+    def test_a_spreadsheet_sink_of_the_file_waits_until_every_node_can_run_it(self):
+        held = "cluster_feature_level 9"
+        self.start(3, options=[
+            "sink s", "sink_opt_type http", "sink_opt_filter t/#",
+            "sink_opt_url " + self.service.url, "sink_opt_escaping spreadsheet",
+            "sink_opt_body $${payload}", held])
+        leader = self.cluster.leader()
+        wait_until(lambda: leader.log_count("escaping=spreadsheet needs cluster feature level 10"),
+                   PATIENCE_S, "the warning")
+        self.call("GET", "/sinks/s", status=404)
+        for node in self.cluster.nodes:
+            self.assertEqual(node.terminate(), 0)
+            config = pathlib.Path(node.config)
+            config.write_text(config.read_text().replace(held, ""))
+            node.start()
+            node.wait_serving(PATIENCE_S)
+        self.wait_for(state="running")
+
     def create_naming_sink(self, **settings):
         self.call("PUT", "/sinks/s", {
             "type": "http", "filter": "t/#", "url": self.service.url, "batch_format": "array",

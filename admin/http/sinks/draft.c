@@ -4,9 +4,6 @@
 #include "broker/mqtt/stream_filter.h"
 #include "broker/sinks/definition.h"
 
-/* An older leader could not run such a sink. */
-#define SPREADSHEET_LEVEL 10U
-
 static bool check_name(struct request *q)
 {
     struct bytes name = request_parameter(q, 0);
@@ -36,8 +33,8 @@ bool sink_draft_read(struct request *q, const struct sink_sample *stored,
     if (!request_wants_object(q) || !check_name(q)) {
         return false;
     }
-    if (bytes_equal_str(json_get_bytes(q->body, "escaping"), "spreadsheet") &&
-        !request_has_level(q, SPREADSHEET_LEVEL, "escaping=spreadsheet")) {
+    const struct sink_requirement need = sink_requirement_of(q->body);
+    if (need.level > 0 && !request_has_level(q, need.level, need.feature)) {
         return false;
     }
     if (sink_definition_encode(value, q->body,
