@@ -65,7 +65,7 @@ class Connecting(ScramCase):
     @v5("4.12.0-2", "4.12.0-5", "3.15.2-1", "3.2.0-1")
     def test_the_right_password_is_proved_from_both_sides(self):
         for user, password in (("ann", "right"), ("bob", "other")):
-            self.assert_serving(self.scrammed(user, password))
+            self.assert_serving(self.scrammed(user, password, label=user))
 
     def test_who_proved_it_can_do_what_others_do(self):
         c = self.scrammed()

@@ -64,6 +64,9 @@ def end_trouble(world):
     nodes.heal(world)
     settings.allow_guest(world)
     world.api.call("DELETE " + settings.TENANT, "guests", allow=(404,))
+    # The shop's queues admit only its logins.
+    world.api.call("PUT " + settings.TENANT, "shop",
+                   body={"users": ["alice", "bob", settings.GUEST], "anonymous": True})
     world.service.statuses.clear()
     for bridge in world.receivers(Bridge):
         bridges.accept_all(bridge)

@@ -10,6 +10,6 @@ require("../../clients/node").connect(urls).then(async avocet => {
     const [verb, id, value] = request.split(" ");
     console.log(verb === "order"
       ? await avocet.schedule(`order-${id}`, `orders/${id}/close`, {id}, {delay: value})
-      : await avocet.settle(`order-${id}`, `orders/${id}/paid`, {id}, {key: value}));
+      : await avocet.settle(`order-${id}`, `orders/${id}/paid`, {id}, {dedupId: value}));
   }
 });

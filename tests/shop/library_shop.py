@@ -16,5 +16,6 @@ if sys.argv[1] == "worker":
     avocet.work("orders/+/+", handle, concurrency=2)
     sys.exit(avocet.run())
 for verb, n, value in map(str.split, sys.stdin):
-    print(avocet.settle(f"order-{n}", f"orders/{n}/paid", {"id": n}, key=value) if verb == "pay"
+    print(avocet.settle(f"order-{n}", f"orders/{n}/paid", {"id": n}, dedup_id=value)
+          if verb == "pay"
           else avocet.schedule(f"order-{n}", f"orders/{n}/close", {"id": n}, delay=value))
