@@ -144,12 +144,13 @@ class CheckTest(unittest.TestCase):
         self.passes("is valid", **public, **tls)
 
     def test_a_jwt_plugin_must_choose_in_an_upgrade_from_an_older_chart(self):
-        def asks(config):
-            files = chart.objects(chart.render(config=config))["ConfigMap", "avocet.check"]["data"]
+        def asks(**values):
+            files = chart.objects(chart.render(**values))["ConfigMap", "avocet.check"]["data"]
             return "config.jwt" in files["questions"]
 
         for config, chooses in jwt_choices.CASES:
-            self.assertEqual(asks(config), not chooses, config)
+            self.assertEqual(asks(config=config), not chooses, config)
+            self.assertEqual(asks(listeners={"mqtt": {"config": config}}), not chooses, config)
         jwt = f"plugin jwt\nplugin_opt_key RS256 {SECRET}/missing"
         self.refuses("plugin_opt_check_subject", config=jwt, previous={}, is_older=True)
         self.passes("missing", config=jwt, previous={})

@@ -57,11 +57,11 @@ of a release that lacks it, whose clients it could lock out. */}}
 {{- /* The same check as in deploy/debian/preinst. */}}
 {{- $starts := "(?m)^[ \\t]*((auth_|global_)?plugin|plugin_load[ \\t]+\\S+)[ \\t]+" }}
 {{- $option := "(?m)^[ \\t]*(plugin|auth)_opt_" }}
-{{- range regexSplit $starts (toString .Values.config) -1 | rest }}
+{{- range regexSplit $starts (include "avocet.settings" .) -1 | rest }}
 {{- $subject := regexMatch (print $option "(check_subject\\s|claim[ \\t].*%u)") (replace "%%" "" .) }}
 {{- $audience := regexMatch (print $option "(check_audience|claim[ \\t]+aud)\\s") . }}
 {{- if and (regexMatch "^\"?(\\S*/)?jwt(\\.so)?\"?(\\s|$)" .) (not (and $subject $audience)) }}
-{{- $_ := set $questions "config.jwt" "the installed release may accept tokens that this one refuses, so its clients could be locked out; in the value config, give each jwt plugin 'plugin_opt_claim sub %u' or 'plugin_opt_check_subject false', and also 'plugin_opt_claim aud AUDIENCE' or 'plugin_opt_check_audience false' (true, if the tokens have no aud)" }}
+{{- $_ := set $questions "config.jwt" "the installed release may accept tokens that this one refuses, so its clients could be locked out; in the values config and listeners.NAME.config, give each jwt plugin 'plugin_opt_claim sub %u' or 'plugin_opt_check_subject false', and also 'plugin_opt_claim aud AUDIENCE' or 'plugin_opt_check_audience false' (true, if the tokens have no aud)" }}
 {{- end }}
 {{- end }}
 {{- toJson $questions }}
