@@ -202,6 +202,9 @@ static enum session_decision allow(void *ctx,
         if (known != SESSION_LATER) {
             return known;
         }
+    } else if (request->action == SESSION_ACTION_SUBSCRIBE &&
+               host_may_overrule_later(a->host, l->policy.realm)) {
+        return SESSION_LATER;
     }
     struct avocet_client client = access_client_of(who, l);
     q.flags |= request->rules != NULL ? IS_RULES : 0;

@@ -207,7 +207,9 @@ struct session_access {
     /* No client waits for the pending authenticate() of `conn`, which may then
      * be answered as busy without a check. May be NULL. */
     void (*abandon)(void *ctx, uint64_t conn);
-    /* `question` NULL: the answer cannot wait, what is not known is denied. */
+    /* `question` NULL: the answer cannot wait, what is not known is denied. A
+     * SUBSCRIBE then gets SESSION_LATER if a source that may overrule the
+     * delivery rules would have to be waited for. */
     enum session_decision (*allow)(void *ctx,
                                    const struct session_identity *who,
                                    const struct session_request *request,

@@ -76,6 +76,8 @@ bool host_has_logins(const struct host *h, unsigned realm,
 /* Does one of the realm authorize by rules that `other` has too? That is so if
  * `other` has the same plugin, with at least the same options. */
 bool host_shares_rules(const struct host *h, unsigned realm, unsigned other);
+/* Does a plugin that authorizes later precede one with delivery rules? */
+bool host_may_overrule_later(const struct host *h, unsigned realm);
 /* Has host_stop() been called? */
 bool host_is_stopping(const struct host *h);
 /* Failures of plugins so far. */

@@ -1,4 +1,5 @@
 /* Compares the sources of logins and rules that the realms have. */
+#include "plugins/api/delivery_rules.h"
 #include "plugins/host/private.h"
 
 #include <assert.h>
@@ -48,6 +49,23 @@ bool host_shares_rules(const struct host *h, unsigned realm, unsigned other)
                 return true;
             }
         }
+    }
+    return false;
+}
+
+bool host_may_overrule_later(const struct host *h, unsigned realm)
+{
+    assert(realm < h->realm_count);
+    bool has_waited = false;
+    for (size_t n = 0; n < h->realms[realm].count; n++) {
+        const struct avocet_plugin *p = &h->realms[realm].v[n].load.plugin;
+        if (p->authorise == NULL) {
+            continue;
+        }
+        if (has_waited && (p->flags & DELIVERY_RULES_PLUGIN_FLAG) != 0) {
+            return true;
+        }
+        has_waited |= (p->flags & AVOCET_PLUGIN_AUTHORISES_LATER) != 0;
     }
     return false;
 }

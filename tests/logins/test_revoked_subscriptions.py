@@ -161,6 +161,16 @@ class PostgresTest(Subscribers, LoginCase):
         for topic in "home/safe", "home/lamp":
             self.send(topic)
 
+    def await_only_the_lamp(self, client):
+        def is_denied():
+            self.send_both()
+            if client.message().topic == "home/lamp":
+                return True
+            self.assert_gets_only_the_lamp(client)
+            return False
+
+        wait_until(is_denied, PATIENCE_S, "the deny row")
+
     def test_a_deny_row_limits_a_wildcard(self):
         self.add_rules("alice", ("deny", "all", "home/safe"), ("allow", "all", "home/#"))
         self.add_user("root", superuser=True)
@@ -194,15 +204,7 @@ class PostgresTest(Subscribers, LoginCase):
         alice = self.resume()
         alice.subscribe("home/#", 1)
         self.sql("INSERT INTO mqtt_acl VALUES (0, 'alice', 'deny', 'all', 'home/safe')")
-
-        def is_denied():
-            self.send_both()
-            if alice.message().topic == "home/lamp":
-                return True
-            self.assert_gets_only_the_lamp(alice)
-            return False
-
-        wait_until(is_denied, PATIENCE_S, "the new row")
+        self.await_only_the_lamp(alice)
 
     def test_an_earlier_source_overrules_a_deny_row(self):
         self.add_rules("alice", ("deny", "all", "home/safe"), ("allow", "all", "home/#"))
@@ -213,6 +215,45 @@ class PostgresTest(Subscribers, LoginCase):
         alice = self.resume()
         self.assertEqual(alice.subscribe("home/#", 1), [1])
         self.keeps_receiving(alice, "home/safe", 0.1)
+
+    def test_a_deny_row_limits_subscriptions_that_need_no_permission(self):
+        self.add_rules("alice", ("deny", "all", "home/safe"))
+        self.start([*self.plugin(acl_query=ACL_QUERY), "plugin auto-subscribe",
+                    "plugin_opt_topic home/# qos=1", "plugin_opt_topic home/safe qos=1"])
+        alice = self.client("alice", "secret")
+        alice.ping()
+        self.send_both()
+        self.assert_gets_only_the_lamp(alice)
+
+    def test_a_deny_row_reaches_a_subscription_that_the_api_has_made(self):
+        self.add_rules("alice", ("deny", "all", "home/safe"))
+        self.start(acl_query=ACL_QUERY, acl_cache=1)
+        alice = self.client("alice", "secret")
+        self.assertEqual(self.node.api("/api/v5/clients/alice/subscribe", "POST",
+                                       {"topic": "home/#", "qos": 1})[0], 200)
+        self.await_only_the_lamp(alice)
+
+    def test_an_earlier_http_service_overrules_a_deny_row(self):
+        self.add_rules("alice", ("deny", "all", "home/safe"), ("allow", "all", "home/#"),
+                       ("deny", "all", "#"))
+        allowed = {"commands"}
+        service = WebServer(lambda request: ALLOW if json.loads(request.body)["topic"] in allowed
+                            else (200, {"result": "ignore"}))
+        self.addCleanup(service.stop)
+        self.start(["plugin http", "plugin_opt_acl_url " + service.url("/"),
+                    "plugin_opt_acl_cache 1", *self.plugin(acl_query=ACL_QUERY)])
+        alice = self.resume()
+        self.assertEqual(alice.subscribe(["commands", "home/#"], 1), [1, 1])
+        self.keeps_receiving(alice, "commands", 0.1)
+        alice.disconnect()
+        self.node.wait_offline("alice", PATIENCE_S)
+        self.send_both()
+        alice = self.resume()
+        self.assert_gets_only_the_lamp(alice)
+        self.keeps_receiving(alice, "commands", 0.5)
+        allowed.clear()
+        self.await_disconnect(alice, "commands")
+        self.assertEqual(self.resume().connack.reason, NOT_AUTHORIZED)
 
 
 if __name__ == "__main__":

@@ -145,12 +145,13 @@ enum session_decision revocation_admit(struct session *s, bool clean_start)
     if (has_revoked_login(s)) {
         return SESSION_DENY;
     }
-    if (clean_start) {
+    /* Such a client receives nothing before its SUBSCRIBE loads the rules. */
+    if (clean_start && !hooked(s, SESSION_HOOK_WELCOME)) {
         return SESSION_ALLOW;
     }
     c->has_rules = c->has_rules || rights_load_rules(s);
-    c->revocation_asked =
-        c->revocation_asked || (c->has_rules && ask_remembered(s));
+    c->revocation_asked = c->revocation_asked ||
+                          (c->has_rules && (clean_start || ask_remembered(s)));
     return c->revocation_asked ? SESSION_ALLOW : SESSION_LATER;
 }
 
@@ -206,7 +207,7 @@ static void conclude(struct session_host *h, struct revocation_request *r,
             end_connection(s, full);
         }
     } else if (s != NULL && reason != REASON_SUCCESS) {
-        s->extra->watch->has_asked = false; /* it keeps its delivery rules */
+        s->extra->watch->has_failed = true; /* it keeps its delivery rules */
         watch_repeat_within(s, RETRY_MS);
     } else if (s != NULL && full.len == 0) {
         rights_take_rules(s, rules);
@@ -298,7 +299,7 @@ static void continue_round(struct session *s)
         w->round = w->due;
         w->due = 0;
         w->step = 0;
-        w->has_asked = false;
+        w->has_failed = false;
     }
     struct buf text = {0};
     struct step step = {0};
@@ -309,11 +310,10 @@ static void continue_round(struct session *s)
         }
     }
     if (step.topic.len > 0) {
-        w->has_asked = true;
         send_request(s, request_create(s, step.full, step.qos), step.topic);
     } else {
         w->round = 0;
-        if (w->has_asked && rights_has_rules(s)) {
+        if (!w->has_failed && rights_has_rules(s)) {
             send_request(s, request_create(s, step.topic, 0), step.topic);
         }
     }

@@ -24,8 +24,8 @@ enum session_decision revocation_admit(struct session *s, bool clean_start);
 /* Before CONNACK. Ends a connection that resumes a revoked subscription. */
 void revocation_opened(struct session *s, const struct exchange_opened *o);
 /* After CONNACK and the plugins' subscriptions, before the first delivery. Ends
- * a connection whose delivery rules deny one of its subscriptions, because they
- * would otherwise discard its backlog. */
+ * a connection whose delivery rules deny one of its subscriptions. If an
+ * earlier source must be waited for, the background check decides instead. */
 void revocation_resumed(struct session *s);
 
 /* In each iteration: checks logins after a reload, and sends due requests. */

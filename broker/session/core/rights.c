@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/wheel.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/session/core/group_rights.h"
 #include "broker/session/core/hooks.h"
 #include "broker/session/core/host_state.h"
@@ -53,11 +54,15 @@ struct session_question rights_question(const struct session *s,
         .inbox = h->inboxes[h->worker], .conn = s->conn, .ticket = *ticket};
 }
 
-enum session_decision rights_ask(struct session *s,
-                                 const struct session_request *r, bool may_wait)
+static enum session_decision ask(struct session *s,
+                                 const struct session_request *r, bool may_wait,
+                                 bool with_rules)
 {
     const struct session_access *a = &s->host->access;
     struct session_identity who = session_who(s);
+    if (!with_rules) {
+        who.rules = (struct bytes){0};
+    }
     uint32_t ticket = 0;
     struct session_question q = {0};
     if (may_wait) {
@@ -74,7 +79,63 @@ enum session_decision rights_ask(struct session *s,
     return allowed ? SESSION_ALLOW : SESSION_DENY;
 }
 
+enum session_decision rights_ask(struct session *s,
+                                 const struct session_request *r, bool may_wait)
+{
+    return ask(s, r, may_wait, false);
+}
+
 /* ---- deliveries */
+
+/* Lists the filters of the authorized subscriptions that the delivery rules
+ * deny as a whole. An earlier source has overruled those rules, or else
+ * control/revocation.c is about to end the connection. */
+static void find_overruled(const struct session *s, struct buf *out)
+{
+    const struct session_access *a = &s->host->access;
+    const struct session_identity who = session_who(s);
+    const struct router *router = s->host->router;
+    for (uint32_t i = 0; i < s->subscriptions.count; i++) {
+        struct session_request r = {.action = SESSION_ACTION_SUBSCRIBE};
+        struct bytes full;
+        struct topic_filter f;
+        struct stream_filter stream;
+        r.qos = router_subscription(router, &s->subscriptions, i, &full)->qos;
+        if (topic_filter_parse(&f, full) != 0) {
+            continue;
+        }
+        r.topic = f.filter;
+        if (stream_filter_parse(&stream, f.filter)) {
+            r.topic = stream.topics.len > 0
+                          ? stream.topics
+                          : router_stream_filter(router, stream.name);
+        }
+        if (r.topic.len > 0 && a->rules_deny(&who, &r) &&
+            !watch_is_exempt(s, full)) {
+            buf_add_blob(out, r.topic);
+        }
+    }
+}
+
+static bool rules_apply(struct session *s, struct bytes topic)
+{
+    struct rights_cache *c = s->extra->deliver;
+    if (s->extra->rules.len == 0) {
+        return false;
+    }
+    if (!c->knows_overruled) {
+        c->knows_overruled = true;
+        buf_clear(&c->overruled);
+        find_overruled(s, &c->overruled);
+    }
+    struct reader filters = reader_of(buf_bytes(&c->overruled));
+    while (reader_left(&filters) > 0) {
+        if (topic_matches(reader_blob(&filters), topic)) {
+            return false;
+        }
+    }
+    return true;
+}
 
 /* The place of what is known of the publication's topic. */
 static struct rights_known *known_of(struct session *s, struct publication *p)
@@ -92,6 +153,7 @@ static struct rights_known *known_of(struct session *s, struct publication *p)
             c->known[i].decided = 0;
         }
         c->generation = s->host->access_generation;
+        c->knows_overruled = false;
     }
     uint32_t hash = publication_hash(p);
     struct rights_known *k = &c->known[hash % RIGHTS_KNOWN];
@@ -117,7 +179,7 @@ static bool may_receive(struct session *s, struct publication *p, uint8_t qos,
                                     .qos = qos,
                                     .retain = retain};
         k->decided |= bit;
-        if (rights_ask(s, &r, false) == SESSION_ALLOW) {
+        if (ask(s, &r, false, rules_apply(s, p->topic)) == SESSION_ALLOW) {
             k->allowed |= bit;
         }
     }
@@ -153,6 +215,20 @@ bool rights_has_rules(const struct session *s)
            a->has_delivery_rules(a->ctx, s->listener);
 }
 
+static void forget_deliveries(struct session *s)
+{
+    if (s->extra->deliver != NULL) {
+        s->extra->deliver->until_ms = 0;
+    }
+}
+
+void rights_note_subscriptions(struct session *s)
+{
+    if (session_who(s).rules.len > 0) {
+        forget_deliveries(s);
+    }
+}
+
 void rights_take_rules(struct session *s, struct buf *rules)
 {
     if (rules->len == 0) {
@@ -166,9 +242,7 @@ void rights_take_rules(struct session *s, struct buf *rules)
         buf_close(&x->rules);
         x->rules = *rules;
         *rules = (struct buf){0};
-        if (x->deliver != NULL) {
-            x->deliver->until_ms = 0;
-        }
+        forget_deliveries(s);
         rights_learn(s);
     }
     buf_close(rules);
@@ -272,6 +346,9 @@ void rights_close(struct session *s)
     struct rights_cache *c = s->extra->deliver;
     for (unsigned i = 0; c != NULL && i < RIGHTS_KNOWN; i++) {
         buf_close(&c->known[i].topic);
+    }
+    if (c != NULL) {
+        buf_close(&c->overruled);
     }
     mem_free(c);
     s->extra->deliver = NULL;

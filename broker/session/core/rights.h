@@ -50,6 +50,8 @@ static inline bool rights_may_have(struct session *s, struct publication *p,
 bool rights_has_rules(const struct session *s);
 /* Fetches the session's delivery rules. False: as for SESSION_LATER. */
 bool rights_load_rules(struct session *s);
+/* Call it when a subscription is added or removed: it may overrule them. */
+void rights_note_subscriptions(struct session *s);
 /* Takes the result of session_request.rules. An empty one changes nothing. */
 void rights_take_rules(struct session *s, struct buf *rules);
 /* Learns what access decides of the session, and what is then plain. */

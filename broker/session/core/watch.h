@@ -28,7 +28,7 @@ struct watch {
     /* The round of control/revocation.c. */
     uint32_t round;  /* a mask; 0: none is running */
     uint32_t step;   /* the next request: two for each subscription */
-    bool has_asked;  /* in this round */
+    bool has_failed; /* a request of this round got no decision */
     bool is_waiting; /* for an answer */
 };
 
