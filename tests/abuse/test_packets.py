@@ -360,13 +360,13 @@ class Topics(Base):
 
     def test_plain_and_shared_subscriptions_are_not_mixed_up(self):
         c = self.client("mix", version=5)
-        for subscribed, other in (("mix/t", "$share/g/mix/t"),
-                                  ("$share/g/mix/t", "mix/t"),
-                                  ("$queue/mix/t", "$share/g/mix/t"),
-                                  ("$share/g/mix/t", "$queue/mix/t")):
+        for n, prefixes in enumerate((("", "$share/g/"), ("$share/g/", ""),
+                                      ("$queue/", "$share/g/"), ("$share/g/", "$queue/"))):
+            topic = "mix/%d" % n  # a queue of an earlier round keeps its messages
+            subscribed, other = (prefix + topic for prefix in prefixes)
             self.assertEqual(c.subscribe(subscribed, 1), [1])
             self.assertEqual(c.unsubscribe(other).reasons, [0x11])
-            c.publish("mix/t", "still", 1, wait=False)
+            c.publish(topic, "still", 1, wait=False)
             got = {c.receive().kind, c.receive().kind}
             self.assertEqual(got, {mqtt.PUBLISH, mqtt.PUBACK})
             self.assertEqual(c.unsubscribe(subscribed).reasons, [0])
