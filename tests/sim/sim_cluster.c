@@ -255,6 +255,11 @@ void cluster_set_state_full(struct cluster *c, bool full)
 {
 }
 
+bool cluster_has_successor(const struct cluster *c)
+{
+    return false;
+}
+
 bool cluster_full(const struct cluster *c)
 {
     return false;
