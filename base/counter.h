@@ -176,6 +176,7 @@
     X(REQUESTS_REFUSED, "requests.refused")                                    \
     X(REQUESTS_REPLIED, "requests.replied")                                    \
     X(REQUESTS_REPLIES_DROPPED, "requests.replies.dropped")                    \
+    X(REQUESTS_FAILED, "requests.failed")                                      \
     X(REQUESTS_TIMEOUT, "requests.timeout")                                    \
     X(ADMIN_BAD_REQUESTS, "admin.refused.bad_request")                         \
     X(ADMIN_REFUSED_ORIGIN, "admin.refused.origin")                            \

@@ -20,4 +20,18 @@ static inline struct bytes decimal_format(struct decimal *out, uint64_t value)
     return bytes_of(out->digits + at, sizeof out->digits - at);
 }
 
+/* Returns 0 unless the text has only digits, and its number fits. */
+static inline uint64_t decimal_parse(struct bytes text)
+{
+    uint64_t value = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        unsigned digit = (unsigned)text.p[i] - '0';
+        if (digit > 9 || value > (UINT64_MAX - digit) / 10) {
+            return 0;
+        }
+        value = value * 10 + digit;
+    }
+    return value;
+}
+
 #endif

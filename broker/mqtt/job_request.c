@@ -62,7 +62,7 @@ static enum step_refusal parse_property(struct job_request *out,
 {
     struct job_failure *failure = &out->failure;
     uint64_t value = 0;
-    if (bytes_equal_str(p->value, "job-attempt")) {
+    if (bytes_equal_str(p->value, JOB_ATTEMPT_PROPERTY)) {
         if (out->attempt != 0 ||
             !parse_number(p->pair, 1, UINT16_MAX, &value)) {
             return STEP_BAD_ATTEMPT;

@@ -24,11 +24,16 @@ struct job_request {
     struct job_failure failure; /* without the error */
 };
 
+#define JOB_ATTEMPT_PROPERTY "job-attempt"
+
 /* An older node takes these requests for ordinary messages. So a CONNECT may
  * have this user property, and  CONNACK returns it. */
 #define JOB_REQUESTS_PROPERTY "job-requests"
 /* A node that is known to have no quorum adds this one, with "false". */
 #define JOB_QUORUM_PROPERTY "job-quorum"
+/* A listener adds its mount point, with which the topics in a job's properties
+ * begin. */
+#define JOB_MOUNT_PROPERTY "job-mount-point"
 bool job_requests_are_wanted(struct bytes properties);
 
 /* Is it $job/retry or $job/fail, or below one of them? */

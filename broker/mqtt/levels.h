@@ -280,6 +280,18 @@
 #define REFUSED_MESSAGES_LEVEL 10U
 /* A repeated or stray request for a time-out is refused. */
 #define TIMEOUT_GUARDS_LEVEL 10U
+/* A job that names a result topic always answers there. */
+#define JOB_ANSWERS_LEVEL 10U
+/* A retained message can have an expiry that its queued copies do not share. */
+#define RETAINED_EXPIRY_LEVEL 10U
+/* A step's refusal names the limits on retained messages. */
+#define RETAINED_REFUSAL_LEVEL 10U
+/* Only a job's current attempt can report progress. */
+#define CURRENT_ATTEMPT_LEVEL 10U
+/* A low rate saves up no slots while its queue is idle. */
+#define EVEN_RATE_LEVEL 10U
+/* Suspects return to a consumer in growing groups. */
+#define SUSPECT_GROUPS_LEVEL 10U
 /* Deduplication keys last longer while there is room for them. */
 #define DEDUP_WINDOW_LEVEL 10U
 /* All nodes know the mesh's lag notices and probes. */

@@ -325,3 +325,15 @@ void property_put_pair(struct buf *b, struct bytes key, struct bytes value)
     wire_put_string(wire_put_string(out + 1, key), value);
     b->len += size;
 }
+
+struct bytes property_find_pair(struct bytes list, const char *name)
+{
+    struct reader r = reader_of(list);
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (p.id == PROPERTY_USER && bytes_equal_str(p.value, name)) {
+            return p.pair;
+        }
+    }
+    return (struct bytes){0};
+}

@@ -98,6 +98,9 @@ struct property {
 
 /* Walks a validated list; false at the end. */
 bool property_next(struct reader *r, struct property *out);
+/* The value of the first user property of this name in a validated list; empty
+ * if there is none. */
+struct bytes property_find_pair(struct bytes list, const char *name);
 
 /* Encoders; they write id and value. */
 void property_put_u8(struct buf *b, enum property_id id, uint8_t v);

@@ -1,6 +1,8 @@
 #include "broker/mqtt/step.h"
 
 #include "base/hash.h"
+#include "broker/mqtt/decimal.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/schedule.h"
@@ -107,6 +109,22 @@ static const struct {
     [STEP_JOB_QOS2] = {REASON_TOPIC_NAME_INVALID,
                        "retrying a QoS 2 job requires redeliver_qos2; set it, "
                        "or use $job/fail"},
+    [STEP_BAD_RESULT] = {REASON_TOPIC_NAME_INVALID,
+                         "job-result-topic must be one topic of at most 1024 "
+                         "bytes, without wildcards or a leading $, and "
+                         "requires dedup-id"},
+    [STEP_BAD_EXPIRY] = {REASON_TOPIC_NAME_INVALID,
+                         "retained-expiry must be a number of seconds from 1 "
+                         "to 4294967294"},
+    [STEP_RESULT_UNAVAILABLE] = {REASON_TOPIC_NAME_INVALID,
+                                 "job-result-topic needs retain_available, "
+                                 "and the cluster's upgrade to be finished"},
+    [STEP_RETAINED_FULL] = {REASON_QUOTA_EXCEEDED,
+                            "max_retained_messages or max_retained_bytes is "
+                            "reached; delete retained messages, or raise it"},
+    [STEP_ATTEMPT_OVER] = {REASON_NOT_AUTHORIZED,
+                           "if-job-unfinished: this attempt has ended, and the "
+                           "job has returned to its queue"},
 };
 
 uint8_t step_refusal_code(enum step_refusal refusal)
@@ -147,14 +165,7 @@ enum step_refusal step_set_cancel(struct step *step, struct bytes name)
 static enum step_refusal set_job(struct step *step, struct bytes text,
                                  bool keeps_job)
 {
-    uint64_t id = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        unsigned digit = (unsigned)text.p[i] - '0';
-        if (digit > 9 || id > (UINT64_MAX - digit) / 10) {
-            return STEP_BAD_JOB;
-        }
-        id = id * 10 + digit;
-    }
+    uint64_t id = decimal_parse(text);
     if (id == 0) {
         return STEP_BAD_JOB;
     }
@@ -164,6 +175,14 @@ static enum step_refusal set_job(struct step *step, struct bytes text,
     step->job = id;
     step->keeps_job = keeps_job;
     return STEP_OK;
+}
+
+static enum step_refusal set_result(struct step *step, struct bytes topic)
+{
+    bool valid =
+        topic.len <= JOB_RESULT_TOPIC_MAX && job_result_topic_valid(topic);
+    return valid && set_text(&step->result, topic) == STEP_OK ? STEP_OK
+                                                              : STEP_BAD_RESULT;
 }
 
 /* ---- topics */
@@ -218,6 +237,12 @@ static bool is_condition(const struct property *p)
            is_named(p, STEP_REQUIRED_PROPERTY);
 }
 
+static bool is_bad_expiry(const struct property *p)
+{
+    return is_named(p, RETAINED_EXPIRY_PROPERTY) &&
+           retained_expiry_parse(p->pair) == 0;
+}
+
 enum step_refusal step_parse_properties(struct step *step, struct bytes list)
 {
     struct reader r = reader_of(list);
@@ -236,6 +261,10 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
             step->needs_group = true;
             refusal =
                 bytes_equal_str(p.pair, "true") ? STEP_OK : STEP_BAD_REQUIRED;
+        } else if (is_named(&p, JOB_RESULT_PROPERTY)) {
+            refusal = set_result(step, p.pair);
+        } else if (is_bad_expiry(&p)) {
+            refusal = STEP_BAD_EXPIRY;
         } else if (p.id == PROPERTY_USER) {
             step->misspelt_key |= typo_matches(p.value, STEP_KEY_PROPERTY);
             step->misspelt_cancel |=
@@ -256,6 +285,9 @@ enum step_refusal step_check(const struct step *step, struct bytes topic,
     }
     if (step_is_empty(step)) {
         return STEP_OK;
+    }
+    if (step->result.len > 0 && step->key.len == 0 && step->job == 0) {
+        return STEP_BAD_RESULT;
     }
     if (qos == 0) {
         return STEP_NEEDS_QOS;
@@ -278,12 +310,21 @@ bool step_is_requested(struct bytes topic, struct bytes list)
            !step_is_empty(&step);
 }
 
+static void put_result(struct buf *out, struct bytes mount, struct bytes result)
+{
+    struct buf topic = {0};
+    buf_add(&topic, mount.p, mount.len);
+    buf_add(&topic, result.p, result.len);
+    property_put_pair(out, bytes_str(JOB_RESULT_PROPERTY), buf_bytes(&topic));
+    buf_close(&topic);
+}
+
 void step_put_forwarded(struct buf *out, const struct step *step,
-                        struct bytes list)
+                        struct bytes list, struct bytes mount)
 {
     bool key_is_listed = (uintptr_t)step->key.p - (uintptr_t)list.p < list.len;
     if (key_is_listed && step->job == 0 && step->cancel.len == 0 &&
-        !step->needs_group) {
+        !step->needs_group && step->result.len == 0) {
         buf_add(out, list.p, list.len);
         return;
     }
@@ -292,25 +333,21 @@ void step_put_forwarded(struct buf *out, const struct step *step,
     bool has_key = false;
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
         has_key |= is_named(&p, STEP_KEY_PROPERTY);
-        if (!is_condition(&p)) {
+        if (!is_condition(&p) && !is_named(&p, JOB_RESULT_PROPERTY)) {
             buf_add(out, p.raw.p, p.raw.len);
         }
     }
     if (step->key.len > 0 && !has_key) {
         property_put_pair(out, bytes_str(STEP_KEY_PROPERTY), step->key);
     }
+    if (step->result.len > 0) {
+        put_result(out, mount, step->result);
+    }
 }
 
 struct bytes step_key_of(struct bytes list)
 {
-    struct reader r = reader_of(list);
-    struct property p;
-    while (reader_left(&r) > 0 && property_next(&r, &p)) {
-        if (is_named(&p, STEP_KEY_PROPERTY)) {
-            return p.pair;
-        }
-    }
-    return (struct bytes){0};
+    return property_find_pair(list, STEP_KEY_PROPERTY);
 }
 
 bool step_put_relayed(struct buf *out, struct bytes list)
@@ -326,7 +363,7 @@ bool step_put_relayed(struct buf *out, struct bytes list)
             has_condition = true;
         } else if (is_named(&p, STEP_KEY_PROPERTY)) {
             property_put_pair(out, bytes_str(STEP_RELAYED_PROPERTY), p.pair);
-        } else {
+        } else if (!is_named(&p, JOB_RESULT_PROPERTY) && !is_bad_expiry(&p)) {
             buf_add(out, p.raw.p, p.raw.len);
         }
     }

@@ -6,6 +6,7 @@
  *   if-job-unfinished              that job must be unfinished, and stays so
  *   delayed-cancel                 cancels the delayed message of this name
  *   job-required                   a durable group must store the message
+ *   job-result-topic               removes the value that this topic has kept
  *
  * This file has the syntax and the reasons for a refusal. Pure. */
 #ifndef BROKER_MQTT_STEP_H
@@ -66,6 +67,12 @@ enum step_refusal {
     STEP_JOB_NOT_HELD,
     STEP_JOB_AMBIGUOUS,
     STEP_JOB_QOS2,
+    /* Of results; see job_result.h. */
+    STEP_BAD_RESULT,
+    STEP_BAD_EXPIRY,
+    STEP_RESULT_UNAVAILABLE,
+    STEP_RETAINED_FULL,
+    STEP_ATTEMPT_OVER,
     STEP_REFUSALS
 };
 /* The MQTT reason code and the reason string. Not for STEP_OK. */
@@ -80,6 +87,7 @@ static inline bool step_refusal_is_timeout_guard(enum step_refusal refusal)
 struct step {
     struct bytes key;
     struct bytes cancel;
+    struct bytes result; /* a topic, without the mount point */
     uint64_t job;
     bool keeps_job; /* `job` is from if-job-unfinished */
     bool needs_group;
@@ -88,7 +96,7 @@ struct step {
 static inline bool step_is_empty(const struct step *step)
 {
     return step->key.len == 0 && step->cancel.len == 0 && step->job == 0 &&
-           !step->needs_group;
+           !step->needs_group && step->result.len == 0;
 }
 
 /* These four add to `step`. A value that differs from an earlier one is
@@ -107,15 +115,16 @@ enum step_refusal step_check(const struct step *step, struct bytes topic,
 bool step_is_requested(struct bytes topic, struct bytes list);
 
 /* Appends the properties for subscribers: `list` without the conditions, and
- * with the key. */
+ * with the key and the result topic, to which it prefixes `mount`. */
 void step_put_forwarded(struct buf *out, const struct step *step,
-                        struct bytes list);
+                        struct bytes list, struct bytes mount);
 /* The key in such a list; empty if there is none. */
 struct bytes step_key_of(struct bytes list);
 /* Appends the properties for a bridge or a plugin that publishes a message
  * again. A key is scoped by its first publisher's user, so it is renamed to
  * STEP_RELAYED_PROPERTY. Conditions cannot be relayed, and are left out. False
- * if there was one other than if-job-unfinished. */
+ * if there was one other than if-job-unfinished. A result topic is left out
+ * too, because no permission for it is checked. */
 bool step_put_relayed(struct buf *out, struct bytes list);
 
 /* Part of a stored settlement, so it must never change. */

@@ -505,6 +505,11 @@ static void add_publish(struct replica *r, unsigned worker, struct message *msg)
     d->message = message_ref(msg);
 }
 
+static void on_request_failed(void *ctx, struct message *reply)
+{
+    (void)replica_calls_offer(ctx, reply, true);
+}
+
 static bool on_publish(void *ctx, struct message *msg, uint64_t index)
 {
     struct replica *r = ctx;
@@ -692,6 +697,7 @@ const struct machine_events replica_machine_events = {
     .group_deliver = on_group_deliver,
     .publish = on_publish,
     .replayed = replica_on_replayed,
+    .request_failed = on_request_failed,
     .retained_replaced = replica_on_retained_replaced,
     .route = on_route,
     .group_changed = on_group_changed,

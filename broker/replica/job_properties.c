@@ -1,20 +1,21 @@
 #include "broker/replica/job_properties.h"
 
 #include "broker/mqtt/decimal.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/property.h"
 
 #define JOB_ID      "job-id"
-#define JOB_ATTEMPT "job-attempt"
 #define JOB_DUE     "job-due"
 #define JOB_TIMEOUT "job-timeout-ms"
 #define JOB_LIMIT   "job-max-deliveries"
 
 static bool is_job_property(const struct property *p)
 {
-    return p->id == PROPERTY_USER && (bytes_equal_str(p->value, JOB_ID) ||
-                                      bytes_equal_str(p->value, JOB_ATTEMPT) ||
-                                      bytes_equal_str(p->value, JOB_TIMEOUT) ||
-                                      bytes_equal_str(p->value, JOB_DUE));
+    return p->id == PROPERTY_USER &&
+           (bytes_equal_str(p->value, JOB_ID) ||
+            bytes_equal_str(p->value, JOB_ATTEMPT_PROPERTY) ||
+            bytes_equal_str(p->value, JOB_TIMEOUT) ||
+            bytes_equal_str(p->value, JOB_DUE));
 }
 
 static void put_number(struct buf *out, const char *name, uint64_t value)
@@ -38,7 +39,7 @@ struct message *job_properties_add(const struct message *message, uint64_t id,
         }
     }
     put_number(&properties, JOB_ID, id);
-    put_number(&properties, JOB_ATTEMPT, attempt);
+    put_number(&properties, JOB_ATTEMPT_PROPERTY, attempt);
     if (due_ms != 0) {
         put_number(&properties, JOB_DUE, due_ms);
     }

@@ -33,6 +33,9 @@ size_t calls_route_count(const struct session_host *h);
 void calls_update(struct session_host *h, const struct exchange_awaited *x);
 /* Does a call wait for a message without properties on this topic? */
 bool calls_await_topic(const struct session_host *h, struct bytes topic);
+/* Does a call on any node wait for this message? */
+bool calls_await_reply(const struct session_host *h,
+                       const struct message_parts *reply);
 /* Passes a transient message to the calls that wait for it. Returns true if it
  * has the Correlation Data of one. Its publisher never waits for a call. */
 bool calls_offer(struct session_host *h, struct publication *p);

@@ -1,5 +1,6 @@
 /* Property lists. The first byte chooses the place and (bit 7) the sender, the
  * rest is a list with its length. */
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/step.h"
 
@@ -30,9 +31,10 @@ static void check_step(struct bytes raw)
     struct buf out = {0};
     if (step_parse_properties(&step, raw) == STEP_OK) {
         struct step again = {0};
-        step_put_forwarded(&out, &step, raw);
+        step_put_forwarded(&out, &step, raw, (struct bytes){0});
         assert(step_parse_properties(&again, buf_bytes(&out)) == STEP_OK);
         assert(bytes_equal(again.key, step.key));
+        assert(bytes_equal(job_result_topic_of(buf_bytes(&out)), step.result));
         assert(again.job == 0 && again.cancel.len == 0);
     }
     buf_clear(&out);

@@ -44,6 +44,8 @@ EXCUSED_PROPERTIES = {
     "only the OpenTelemetry sink reads it": ["traceparent"],
     "it changes no stored state; see tests/system/test_retained_lookup.py": ["retained-lookup"],
     "it is the check of job-ack; see tests/jobs/test_steps.py": ["if-job-unfinished"],
+    "it writes retained messages; see J9 of tests/sim, and tests/jobs/test_result_topics.py": [
+        "job-result-topic", "retained-expiry"],
 }
 
 

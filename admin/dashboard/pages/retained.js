@@ -5,6 +5,8 @@ import {noMatch, readPage, sparingly, topicFilter} from "../lib/search.js";
 import {t} from "../lib/text.js";
 import {attempt, button, code, confirm, dialog, facts, fromBase64, pagedTable, payloadView, search} from "../lib/ui.js";
 
+const SHOWN_BASE64_MAX = 4 * Math.ceil(2 ** 20 / 3);
+
 async function open(topic) {
   const one = await api.get(api.path`/mqtt/retainer/message/${topic}`);
   dialog({
@@ -12,8 +14,8 @@ async function open(topic) {
     body: [
       facts(
         [[t("published"), when(one.publish_at)], [t("client"), one.from_clientid || "–"], ["QoS", one.qos]]),
-      one.payload === undefined ? h("p", {class: "quiet"}, t("payload.large")) :
-                                  payloadView(fromBase64(one.payload)),
+      one.payload.length > SHOWN_BASE64_MAX ? h("p", {class: "quiet"}, t("payload.large")) :
+                                              payloadView(fromBase64(one.payload)),
     ],
     wide: true,
   });

@@ -7,9 +7,11 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/net/worker.h"
 #include "broker/replica/calls.h"
 #include "broker/session/calls.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/tenants.h"
 
 #include <assert.h>
@@ -294,8 +296,26 @@ static void answer_timeout(struct call *c)
     finish(c, COUNTER_REQUESTS_TIMEOUT);
     request_error(c->request, 504, "TIMEOUT",
                   "no reply in time, and the message may have been delivered; "
-                  "%s; for a job that has failed, see its queue's dead letters",
+                  "%s",
                   advice);
+}
+
+static void answer_failure(struct call *c, struct bytes reason)
+{
+    if (bytes_equal_str(reason, group_drop_name(GROUP_DROP_EXPIRED))) {
+        answer_timeout(c); /* its expiry is the call's time-out */
+        return;
+    }
+    struct bytes payload = message_payload(c->reply);
+    json_t *failure = json_loadb((const char *)payload.p, payload.len, 0, NULL);
+    json_t *answer = json_error("JOB_FAILED", "the job has ended without a "
+                                              "reply, and is not retried");
+    json_object_set_new(answer, "reason", json_bytes(reason));
+    json_object_set_new(answer, "error",
+                        json_bytes(json_get_bytes(failure, "error")));
+    json_decref(failure);
+    finish(c, COUNTER_REQUESTS_FAILED);
+    request_reply(c->request, 424, answer);
 }
 
 static void answer_outcome(struct call *c)
@@ -303,6 +323,11 @@ static void answer_outcome(struct call *c)
     struct request *q = c->request;
     assert(c->has_ended);
     if (c->reply != NULL && c->phase == PHASE_WAITING) {
+        struct bytes failure = job_failure_of(message_properties(c->reply));
+        if (failure.len > 0) {
+            answer_failure(c, failure);
+            return;
+        }
         if (!connections_can_send(q->http->connections,
                                   message_size(c->reply))) {
             fail(c, "this node has too many unsent responses for the reply");

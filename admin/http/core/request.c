@@ -215,6 +215,8 @@ static const char *status_text(int status)
         return "Content Too Large";
     case 415:
         return "Unsupported Media Type";
+    case 424:
+        return "Failed Dependency";
     case 429:
         return "Too Many Requests";
     case 503:

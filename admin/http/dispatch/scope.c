@@ -5,6 +5,7 @@
 #include "admin/http/dispatch/open_routes.h"
 #include "admin/http/dispatch/visible.h"
 #include "base/mem.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/commands/machine_read.h"
@@ -197,6 +198,22 @@ void scope_authorize(struct request *q, scope_fn *then)
     job_cluster(q->http, q, &s->job, check_run, check_done);
 }
 
+static bool authorize_result(struct request *q, const struct tenant *t,
+                             const json_t *message)
+{
+    const json_t *pairs = json_object_get(
+        json_object_get(message, "properties"), "user_properties");
+    const struct bytes topic = json_get_bytes(pairs, JOB_RESULT_PROPERTY);
+    if (topic.len == 0 || scope_has_topic(t, topic)) {
+        return true;
+    }
+    request_error(q, 403, "UNAUTHORIZED_TENANT",
+                  "job-result-topic \"%s\" is not a topic of tenant \"%s\"; "
+                  "nothing was published",
+                  BYTES_TEXT(topic), BYTES_TEXT(t->name));
+    return false;
+}
+
 static bool authorize_message(struct request *q, const struct tenant *t,
                               const json_t *message)
 {
@@ -208,7 +225,7 @@ static bool authorize_message(struct request *q, const struct tenant *t,
         step_parse_topic(&step, &rest) == STEP_OK &&
         topic_publish_parse(&parsed, rest) == 0 &&
         scope_has_topic(t, parsed.topic)) {
-        return true;
+        return authorize_result(q, t, message);
     }
     request_error(
         q, 403, "UNAUTHORIZED_TENANT",

@@ -558,6 +558,11 @@ static const char *parse_message(struct api_message *out,
                                  const struct request *q, const json_t *object)
 {
     const char *wrong = api_message_parse(out, object, &q->http->limits);
+    if (wrong == NULL && out->step.request.result.len > 0 &&
+        (!q->http->limits.retain_available ||
+         q->http->status.level < JOB_ANSWERS_LEVEL)) {
+        wrong = step_refusal_text(STEP_RESULT_UNAVAILABLE);
+    }
     return wrong != NULL ? wrong
                          : api_timing_parse_optional(
                                out, object, &q->http->limits, q->now_ms);

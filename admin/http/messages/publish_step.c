@@ -1,6 +1,7 @@
 #include "admin/http/messages/publish_step.h"
 
 #include "admin/json/reply.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/reason.h"
 
 /* The fields have other names than the user properties. */
@@ -64,7 +65,9 @@ const char *api_step_parse(struct api_step *step, const json_t *message,
     request->key = copy_to(step->key, request->key);
     request->cancel = copy_to(step->cancel, request->cancel);
     struct buf forwarded = {0};
-    step_put_forwarded(&forwarded, request, buf_bytes(properties));
+    step_put_forwarded(&forwarded, request, buf_bytes(properties),
+                       (struct bytes){0});
+    request->result = job_result_topic_of(buf_bytes(&forwarded));
     buf_close(properties);
     *properties = forwarded;
     return NULL;

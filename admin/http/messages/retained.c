@@ -1,4 +1,5 @@
 /* Retained messages. */
+#include "admin/http/core/connections.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/counting.h"
 #include "admin/http/core/list_reply.h"
@@ -10,17 +11,17 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
 
-#define PAYLOAD_SHOWN_MAX (1u << 20)
-#define ROUND             1000u
+#define ROUND 1000u
 /* Of topics: half of the least send window, which other commits share. */
 #define ROUND_BYTES (64U << 10)
 
 /* ---- rows */
 static void row_put(struct buf *out, const struct machine *m,
-                    const struct retained_item *item, bool payload)
+                    const struct retained_item *item)
 {
     const struct message *msg = item->body->message;
     struct machine_session s = {0};
@@ -32,7 +33,6 @@ static void row_put(struct buf *out, const struct machine *m,
         .topic = message_topic(msg),
         .client_id = s.client_id,
         .username = s.username,
-        .payload = payload ? message_payload(msg) : bytes_of(NULL, 0),
     };
     message_row_put(out, &row);
 }
@@ -48,7 +48,8 @@ struct retained_job {
     uint64_t count_until_ms; /* see counting.h */
     bool hasnext;
     struct buf rows;
-    uint64_t found; /* rows, without page */
+    uint64_t found;          /* rows, without page */
+    struct message *message; /* a reference to the one asked for, or NULL */
 };
 
 static void retained_drop(struct job *j)
@@ -56,6 +57,7 @@ static void retained_drop(struct job *j)
     struct retained_job *r = (struct retained_job *)j;
     buf_close(&r->filter);
     buf_close(&r->rows);
+    message_unref(r->message);
     retained_cursor_close(&r->cursor);
 }
 
@@ -78,7 +80,7 @@ static void look_at(void *ctx, const struct retained_item *item)
     if (r->seen > r->page.skip + r->page.limit) {
         r->hasnext = true;
     } else if (r->seen > r->page.skip) {
-        row_put(&r->rows, r->machine, item, false);
+        row_put(&r->rows, r->machine, item);
     }
 }
 
@@ -162,8 +164,8 @@ static void get_run(void *owner, struct job *j)
     bool expired =
         msg->expires_ms != 0 && msg->expires_ms <= replica_now_ms(owner);
     if (!expired) {
-        r->found = msg->payload_len;
-        row_put(&r->rows, m, item, msg->payload_len <= PAYLOAD_SHOWN_MAX);
+        r->message = message_ref(item->body->message);
+        row_put(&r->rows, m, item);
     }
 }
 
@@ -176,9 +178,18 @@ static void get_done(struct request *q, struct job *j)
         not_found(q);
         return;
     }
+    if (!connections_can_send(q->http->connections, message_size(r->message))) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "this node has too many unsent responses for a payload "
+                      "of %u bytes; retry later, or read it over MQTT",
+                      r->message->payload_len);
+        return;
+    }
     json_t *o = message_row_json(&row);
-    if (r->found <= PAYLOAD_SHOWN_MAX) {
-        json_object_set_new(o, "payload", json_base64(row.payload));
+    json_object_set_new(o, "payload", json_base64(message_payload(r->message)));
+    struct bytes failure = job_failure_of(message_properties(r->message));
+    if (failure.len > 0) {
+        json_object_set_new(o, "job_failure", json_bytes(failure));
     }
     request_reply(q, 200, o);
 }

@@ -304,6 +304,7 @@ static const struct {
     {"packets.too_large", "Packets received that exceeded max_packet_size."},
     {"packets.unsuback.sent", "UNSUBACK packets sent."},
     {"packets.unsubscribe.received", "UNSUBSCRIBE packets received."},
+    {"requests.failed", "Calls of POST /request whose job failed for good."},
     {"requests.interrupted", "Calls of POST /request that ended early; the "
                              "message may have been sent."},
     {"requests.no_subscribers",

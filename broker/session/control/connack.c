@@ -12,6 +12,7 @@
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
+#include "broker/session/core/mount.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
@@ -105,6 +106,9 @@ static bool send_connack(struct session *s, bool present)
     if (s->connecting->wants_job_requests) {
         property_put_pair(list, bytes_str(JOB_REQUESTS_PROPERTY),
                           bytes_str("true"));
+        if (mount_of(s).len > 0) {
+            property_put_pair(list, bytes_str(JOB_MOUNT_PROPERTY), mount_of(s));
+        }
         if (s->stayed && !host_may_commit(s->host)) {
             property_put_pair(list, bytes_str(JOB_QUORUM_PROPERTY),
                               bytes_str("false"));

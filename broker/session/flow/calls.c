@@ -83,6 +83,14 @@ bool calls_await_topic(const struct session_host *h, struct bytes topic)
                         &key) != 0;
 }
 
+bool calls_await_reply(const struct session_host *h,
+                       const struct message_parts *reply)
+{
+    struct awaited_key key;
+    return awaited_find(&host_state(h)->awaited, reply->topic,
+                        reply->properties, &key) != 0;
+}
+
 bool calls_offer(struct session_host *h, struct publication *p)
 {
     struct awaited_key key;

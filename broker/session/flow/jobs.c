@@ -83,6 +83,7 @@ INLINED void keep_place_for_rate(const struct job_list *l)
         l->priority > 0) {
         const struct session_host *h = c->session->host;
         c->paced_priority = l->priority;
+        c->paced_interval_ms = l->interval_ms;
         c->paced_until_ms = h->now_ms + l->interval_ms + JOB_KEEP_MS +
                             UINT64_C(2) * host_state(h)->commit_ms;
     }
@@ -208,7 +209,9 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
         forget_publishing(c);
     }
     r->unacked_bytes += bytes;
-    l->sent_count++;
+    if (l->sent_count++ == 0) {
+        l->began_ms = s->host->now_ms;
+    }
     host_state(s->host)->shared_unacked++;
     c->packets_at_send = s->received_packets;
     job_clock_start(job);
@@ -317,12 +320,15 @@ static uint64_t waiting_since_ms(const struct job_list *l)
     return l->reserved_count > 0 ? first_of(l)->since_ms : l->stalled_ms;
 }
 
-/* A serial consumer would start any job before the rate's next one. */
+/* A serial consumer would start any job before the rate's next one. Only a job
+ * that outlasts the interval costs the rate a slot. A list with a rate of its
+ * own would lose more slots by waiting. */
 static bool yields_to_rate(const struct job_list *l)
 {
     const struct consumer *c = l->consumer;
     uint64_t now_ms = c->session->host->now_ms;
     return l->priority < c->paced_priority && now_ms < c->paced_until_ms &&
+           l->job_ms > c->paced_interval_ms && l->interval_ms == 0 &&
            now_ms < waiting_since_ms(l) + JOB_PACED_WAIT_MAX_MS &&
            (consumer_window_used(c) + 1 >= jobs_window(c) ||
             (c->adaptive && job_window_is_serial(&c->window)));
@@ -542,6 +548,8 @@ void jobs_acked(struct session *s, struct inflight_entry *e)
         adapt_window(c, job);
     }
     job_clock_stop(job, e->revoked);
+    l->job_ms = s->host->now_ms - l->began_ms;
+    l->began_ms = s->host->now_ms;
     keep_place_for_rate(l);
     inflight_remove(&s->receiver->outgoing, e);
     held_job_free(job);

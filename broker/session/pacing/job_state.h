@@ -56,6 +56,9 @@ struct job_list {
     uint64_t member;         /* 0: a transient group */
     uint64_t group;
     uint64_t used_ms; /* when a job last arrived or ended */
+    /* When the client could begin its current job, and how long it has needed
+     * for the last one. */
+    uint64_t began_ms, job_ms;
     uint32_t reserved_count, sent_count, revoked_count;
     uint32_t skipped_count; /* of sent_count; see send_order.h */
     uint32_t ack_timeout_s;
@@ -109,6 +112,7 @@ struct consumer {
     uint64_t next_extended_ms;
     /* Until then, a place is kept for a rate-limited group of that priority. */
     uint64_t paced_until_ms;
+    uint32_t paced_interval_ms;
     uint8_t paced_priority;
     uint32_t reserved_count;     /* of all lists */
     uint32_t transient_count;    /* of those, in transient groups */

@@ -2,10 +2,24 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/core/audit.h"
+#include "broker/session/core/mount.h"
+#include "broker/session/core/rights.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/publish/refused.h"
 #include "broker/session/step.h"
+
+static enum step_refusal check_result(const struct publishing *w)
+{
+    const struct session *s = w->session;
+    if (!s->retain_available || s->host->level < JOB_ANSWERS_LEVEL) {
+        return STEP_RESULT_UNAVAILABLE;
+    }
+    bool fits = topic_within_limits(s, w->step.result) &&
+                mount_of(s).len + w->step.result.len <= UINT16_MAX;
+    return fits ? STEP_OK : STEP_BAD_RESULT;
+}
 
 enum step_refusal step_request_read(struct publishing *w)
 {
@@ -22,9 +36,35 @@ enum step_refusal step_request_read(struct publishing *w)
     if (refusal == STEP_OK) {
         refusal = step_parse_properties(&w->step, p->properties.raw);
     }
+    if (refusal == STEP_OK && w->step.result.len > 0) {
+        refusal = check_result(w);
+    }
     w->is_step = !step_is_empty(&w->step);
     return refusal != STEP_OK ? refusal
                               : step_check(&w->step, p->topic, p->qos);
+}
+
+enum session_decision step_request_authorize(const struct publishing *w)
+{
+    struct session *s = w->session;
+    if (w->step.result.len == 0 || !rights_decided(s, SESSION_ACTION_PUBLISH)) {
+        return SESSION_ALLOW;
+    }
+    struct buf topic = {0};
+    buf_add(&topic, mount_of(s).p, mount_of(s).len);
+    buf_add(&topic, w->step.result.p, w->step.result.len);
+    const struct session_request request = {.action = SESSION_ACTION_PUBLISH,
+                                            .topic = buf_bytes(&topic),
+                                            .qos = 1,
+                                            .retain = true};
+    enum session_decision decision = rights_ask(s, &request, true);
+    buf_close(&topic);
+    if (decision == SESSION_DENY) {
+        host_state(s->host)->refusal =
+            "job-result-topic: this client may not publish a retained message "
+            "to that topic";
+    }
+    return decision;
 }
 
 int step_request_refuse(struct publishing *w, enum step_refusal refusal)
@@ -65,7 +105,8 @@ void step_request_describe(const struct publishing *w,
 {
     struct buf *list = &host_state(w->session->host)->step_properties;
     buf_clear(list);
-    step_put_forwarded(list, &w->step, c->publish.message.properties);
+    step_put_forwarded(list, &w->step, c->publish.message.properties,
+                       mount_of(w->session));
     c->publish.message.properties = buf_bytes(list);
     step_describe(c, &w->step,
                   (struct delayed_owner){.name = session_username(w->session)});

@@ -17,6 +17,8 @@ static inline bool step_request_is_possible(const struct publishing *w)
  * topic. Call it again after plugins have changed the packet: they can add to
  * the request, but cannot remove or alter a part of it. */
 enum step_refusal step_request_read(struct publishing *w);
+/* May the client of this step write to its result topic? As rights_ask(). */
+enum session_decision step_request_authorize(const struct publishing *w);
 /* Answers the packet, or keeps it (refused.h). Otherwise its client is
  * disconnected. Returns an enum session_taken, or minus the reason code. */
 int step_request_refuse(struct publishing *w, enum step_refusal refusal);

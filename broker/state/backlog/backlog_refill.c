@@ -17,6 +17,7 @@
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/incoming.h"
@@ -267,6 +268,9 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
         g->counts.dropped[GROUP_DROP_DRAINED]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, 1);
         history_note_drop(m, g, body, GROUP_DROP_DRAINED);
+        job_ends_note_failure(m, g, body->message,
+                              group_drop_name(GROUP_DROP_DRAINED),
+                              (struct bytes){0});
         handover_note_gap(g);
         return true;
     }
@@ -274,6 +278,9 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
         history_note_drop(m, g, body, GROUP_DROP_FULL);
+        job_ends_note_failure(m, g, body->message,
+                              group_drop_name(GROUP_DROP_FULL),
+                              (struct bytes){0});
         handover_note_gap(g);
         return true;
     }

@@ -1,6 +1,7 @@
 #include "broker/state/backlog/unusable.h"
 
 #include "broker/mqtt/levels.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/stalls/stalls.h"
 
@@ -18,7 +19,11 @@ void unusable_set_aside(struct machine *m, const struct lane *lane,
     struct buf owner = {0};
     stall_name_lane(m, lane, &owner);
     if (lane_is_of_group(lane)) {
-        groups_get(m->groups, lane->owner)->counts.dead_letters++;
+        struct group *g = groups_get(m->groups, lane->owner);
+        g->counts.dead_letters++;
+        job_ends_note_stored_failure(m, g, &record->message,
+                                     letter_reason_name(letter.reason),
+                                     letter.error);
         letters_keep(m, buf_bytes(&owner), &letter);
     } else {
         /* A session has no list. A replay from this one publishes again, which

@@ -188,6 +188,10 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         result->refusal = STEP_NO_GROUP;
         result->reason = step_refusal_code(STEP_NO_GROUP);
     }
+    if (r.retained_full && is_step &&
+        machine_level(m) >= RETAINED_REFUSAL_LEVEL) {
+        step_refuse(result, STEP_RETAINED_FULL);
+    }
     result->fanout_bytes = r.fanout_bytes;
     bool accepts_miss = is_step || context.keep_unmatched;
     result->on_miss = accepts_miss        ? MACHINE_MISS_ACCEPT

@@ -2,13 +2,18 @@
 
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/decimal.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/property.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/answers.h"
 #include "broker/state/routing/route.h"
 #include "broker/state/timeouts/repeats.h"
 #include "broker/state/timeouts/step_keys.h"
@@ -116,6 +121,17 @@ static enum step_refusal check_job(struct machine *m,
     return PLANTED(finished_job_accepted) ? STEP_OK : STEP_JOB_FINISHED;
 }
 
+/* Without job-attempt, two attempts of one session look alike. */
+static bool is_current_attempt(const struct machine *m,
+                               const struct command_publish *p)
+{
+    const struct group_entry *e = groups_entry(m->groups, p->step.job);
+    struct bytes attempt =
+        property_find_pair(p->message.properties, JOB_ATTEMPT_PROPERTY);
+    return e != NULL && e->member != NULL && e->member->session == p->session &&
+           (attempt.len == 0 || decimal_parse(attempt) == e->deliveries);
+}
+
 /* A time-out must not fire for lack of keys. The end of its name recognizes a
  * repeat of the step instead. */
 static bool needs_key_stored(const struct machine *m,
@@ -132,6 +148,11 @@ static enum step_refusal check(struct machine *m,
     const struct command_step *step = &p->step;
     enum step_refusal refusal =
         step->job != 0 ? check_job(m, p, plan) : STEP_OK;
+    if (refusal == STEP_OK && step->keeps_job &&
+        machine_level(m) >= CURRENT_ATTEMPT_LEVEL &&
+        !is_current_attempt(m, p)) {
+        refusal = STEP_ATTEMPT_OVER;
+    }
     if (refusal == STEP_OK && step->cancel.len > 0 && plan->delayed == 0 &&
         !PLANTED(fired_timeout_accepted)) {
         /* A repeat on another topic is no duplicate, because that topic may
@@ -235,6 +256,7 @@ static void complete_job(struct machine *m, const struct command_publish *p,
 {
     const struct command_step *step = &p->step;
     uint64_t job = step->job;
+    job_ends_note_result(m, &p->message);
     machine_group_finish(m, job, p->session, true);
     machine_counted(m, COUNTER_STEPS_JOBS_COMPLETED);
     if (wants_tombstone(m, step, is_shared) &&
@@ -274,6 +296,7 @@ void step_end(struct machine *m, const struct command_publish *p,
     if (result->reason >= REASON_UNSPECIFIED) {
         result->reason = REASON_SUCCESS;
     }
+    answers_remove_old(m, p->message.properties);
     if (command_step_completes_job(&p->step)) {
         complete_job(m, p, plan->job_is_shared);
     }

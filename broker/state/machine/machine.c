@@ -100,6 +100,7 @@ void machine_destroy(struct machine *m)
     letter_shares_drop(m);
     mem_free(m->finished);
     mem_free(m->letters);
+    mem_free(m->job_ends);
     mem_free(m->hits);
     mem_free(m->sources);
     buf_close(&m->repeat.name);

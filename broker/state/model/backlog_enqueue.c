@@ -5,6 +5,7 @@
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/model/side_lanes.h"
 
 static void count_drop(struct machine *m, struct group *g,
@@ -13,6 +14,8 @@ static void count_drop(struct machine *m, struct group *g,
     g->counts.dropped[GROUP_DROP_FULL]++;
     machine_group_dropped(m, g, counter, 1);
     history_note_drop(m, g, body, GROUP_DROP_FULL);
+    job_ends_note_failure(m, g, body->message, group_drop_name(GROUP_DROP_FULL),
+                          (struct bytes){0});
     handover_note_missed(g);
 }
 

@@ -109,6 +109,10 @@ struct machine_events {
     bool (*publish)(void *ctx, struct message *msg, uint64_t index);
     /* Optional: all retained messages of one subscription are queued. */
     void (*replayed)(void *ctx, uint64_t node, uint64_t conn);
+    /* Optional: a job with a Response Topic has failed for good. `reply` has
+     * that topic, the job's Correlation Data, and the failure (job_result.h).
+     */
+    void (*request_failed)(void *ctx, struct message *reply);
     /* Optional: `successor` is about to replace or clear the retained message
      * of its topic, if there is one. */
     void (*retained_replaced)(void *ctx, const struct message *successor);

@@ -104,6 +104,15 @@ struct machine_letter {
     uint64_t group; /* does not get it; 0: none */
 };
 
+/* A job that has ended, and may owe an answer; see job_ends.h. */
+struct machine_job_end {
+    struct message *job; /* a reference */
+    char *error;         /* owned; NULL: none */
+    const char *reason;  /* NULL: it was acknowledged */
+    uint64_t group;      /* 0: none */
+    bool is_secondary;   /* its group is a sink, or durable only by default */
+};
+
 enum machine_right { RIGHT_UNKNOWN, RIGHT_REFUSED, RIGHT_ALLOWED };
 
 struct machine {
@@ -157,6 +166,9 @@ struct machine {
     size_t finished_count, finished_cap;
     struct machine_letter *letters;
     size_t letter_count, letter_cap;
+    struct machine_job_end *job_ends;
+    size_t job_end_count, job_end_cap;
+    struct bytes answered_topic; /* see job_ends_note_result() */
     /* These budgets are of one command below level 3. From then on, the
      * commands of clients in one entry share them.
      * How many expired messages it may still drop. */

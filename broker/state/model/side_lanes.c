@@ -9,6 +9,7 @@
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/model/sinks.h"
 
 #include <assert.h>
@@ -307,6 +308,7 @@ bool side_lane_drop_finished(struct machine *m, const struct lane *lane,
             m, e, consumer,
             (struct history_record){.outcome = HISTORY_ACKNOWLEDGED,
                                     .reason = bytes_str("late")});
+        job_ends_note_success(m, e->group, e->body->message);
         groups_remove(m->groups, e);
     }
     return consumer != 0;

@@ -21,6 +21,7 @@ struct routing {
     bool missed;           /* a queue was at its bound */
     bool awaited;          /* a time-out, or the result of a conditional step */
     bool in_reserve;       /* see admission_offers_reserve() */
+    bool retained_full;    /* as in struct route_result */
     uint8_t reason;
     /* The session or group that gets the message even if it is full by now,
      * because it had room when the message was accepted; 0: none. */

@@ -7,6 +7,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
@@ -18,8 +19,10 @@
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/tenants.h"
+#include "broker/state/routing/answers.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/reports.h"
 #include "broker/state/routing/route.h"
@@ -187,6 +190,8 @@ static void on_dropped(void *ctx, const struct group_entry *e,
     };
     machine_group_dropped(ctx, e->group, counters[why], 1);
     history_note_drop(ctx, e->group, e->body, why);
+    job_ends_note_failure(ctx, e->group, e->body->message, group_drop_name(why),
+                          groups_last_error(e));
 }
 
 /* ---- the history */
@@ -225,7 +230,14 @@ static void note_finished(struct machine *m, const struct group_entry *e,
 {
     if (consumer == 0) {
         history_note_drop(m, e->group, e->body, GROUP_DROP_EXPIRED);
+        job_ends_note_failure(m, e->group, e->body->message,
+                              group_drop_name(GROUP_DROP_EXPIRED),
+                              groups_last_error(e));
         return;
+    }
+    /* At QoS 0, a job ends before its consumer has begun. */
+    if (e->member == NULL || e->handed > 0) {
+        job_ends_note_success(m, e->group, e->body->message);
     }
     struct history_record record = {.outcome = HISTORY_ACKNOWLEDGED};
     /* A worker reports a delivery at QoS 0 without naming the session. */
@@ -328,14 +340,17 @@ static void mark(struct buf *out, const char *name, struct bytes value)
 
 /* The message's own properties, and where it comes from. */
 static void letter_properties(struct buf *out, const struct group_entry *e,
-                              enum letter_reason reason, bool chains)
+                              enum letter_reason reason, uint32_t level)
 {
+    bool chains = level >= LETTER_CHAINS_LEVEL;
     const struct message *msg = e->body->message;
     struct reader r = reader_of(message_properties(msg));
     struct property p;
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
         bool is_newer = is_named(&p, LETTER_VIA) || is_named(&p, LETTER_ERROR);
-        if (!is_mark(&p) && !(chains && is_newer)) {
+        bool is_answered =
+            level >= JOB_ANSWERS_LEVEL && is_named(&p, JOB_RESULT_PROPERTY);
+        if (!is_mark(&p) && !(chains && is_newer) && !is_answered) {
             buf_add(out, p.raw.p, p.raw.len);
         }
     }
@@ -368,8 +383,7 @@ static bool publish_letter(struct machine *m, const struct group_entry *e,
         return false;
     }
     struct buf properties = {0};
-    letter_properties(&properties, e, reason,
-                      machine_level(m) >= LETTER_CHAINS_LEVEL);
+    letter_properties(&properties, e, reason, machine_level(m));
     struct bytes tag = timer_tag_decode(message_publisher(msg)).encoded;
     const struct message_parts parts = {.topic = topic,
                                         .publisher = tag,
@@ -446,6 +460,9 @@ static bool on_bury(void *ctx, const struct group_entry *e,
         return false;
     }
     machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
+    job_ends_note_failure(m, e->group, e->body->message,
+                          letter_reason_name(cause->reason),
+                          error_of(e->group, cause));
     uint8_t line[JOB_ERROR_MAX];
     history_note_job(m, e, cause->session,
                      (struct history_record){
@@ -596,24 +613,31 @@ static void finish_one(struct machine *m, const struct machine_finished *f)
     }
 }
 
-/* Either list may grow meanwhile: what is assigned next may have expired, and
- * a dead letter may be for a group. */
+/* Each list may grow meanwhile: what is assigned next may have expired, and a
+ * dead letter or an answer may be for a group. */
 void machine_groups_finish(struct machine *m)
 {
-    size_t letters = 0;
     size_t finished = 0;
-    while (finished < m->finished_count || letters < m->letter_count) {
+    size_t letters = 0;
+    size_t ends = 0;
+    for (;;) {
         if (finished < m->finished_count) {
             const struct machine_finished f = m->finished[finished++];
             finish_one(m, &f);
-            continue;
+        } else if (letters < m->letter_count) {
+            const struct machine_letter letter = m->letters[letters++];
+            route_letter(m, &letter);
+            message_unref(letter.message);
+        } else if (ends < m->job_end_count) {
+            answers_publish(m, m->job_ends[ends++]);
+        } else {
+            break;
         }
-        const struct machine_letter letter = m->letters[letters++];
-        route_letter(m, &letter);
-        message_unref(letter.message);
     }
     m->finished_count = 0;
     m->letter_count = 0;
+    m->job_end_count = 0;
+    m->answered_topic = (struct bytes){0};
 }
 
 void machine_end_command(struct machine *m)

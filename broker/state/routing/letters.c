@@ -8,10 +8,12 @@
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/quota/disk.h"
+#include "broker/state/routing/answers.h"
 #include "broker/state/routing/bridge_letters.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letter_threshold.h"
@@ -217,6 +219,9 @@ void letters_keep_unmatched(struct machine *m, uint64_t id,
     /* Only a bridge's message has the flag. Its replay must not replace a newer
      * retained value. */
     letter.message.retain &= machine_level(m) < BRIDGE_INCOMING_LEVEL;
+    job_ends_note_stored_failure(m, NULL, &letter.message,
+                                 letter_reason_name(letter.reason),
+                                 letter.error);
     letters_keep(m, bytes_str(LETTERS_UNMATCHED), &letter);
 }
 
@@ -569,6 +574,7 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
         fate = ends ? LETTER_NO_ROOM : LETTER_STAYS;
     } else if (send_again(m, name, msg, &letter, is_wanted)) {
         ticket_count(m, ticket);
+        answers_remove_failure(m, parts.properties);
     } else if (machine_level(m) < LETTER_FLOW_LEVEL) {
         letters_keep(m, name, &letter);
     } else {

@@ -14,6 +14,7 @@
 #include "broker/state/routing/leftovers.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
+#include "broker/state/routing/retain.h"
 
 #include <stdlib.h>
 
@@ -27,92 +28,6 @@ struct message *machine_restamp(const struct machine *m,
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = machine_expires(m, expiry_s);
     return message_create(&parts);
-}
-
-/* ---- retained */
-
-/* At a limit the message is routed all the same, but the publisher hears that
- * it is not kept. A topic that has one already may change it. */
-static bool retained_full(const struct machine *m, const struct message *msg)
-{
-    const struct retained_item *old =
-        retained_get(m->retained, message_topic(msg));
-    const struct machine_limits *l = &m->limits;
-    if (l->retained_max != 0 && old == NULL &&
-        retained_count(m->retained) >= l->retained_max) {
-        return true;
-    }
-    size_t gone = old == NULL ? 0 : message_size(old->body->message);
-    return l->retained_bytes_max != 0 &&
-           retained_bytes(m->retained) - gone + message_size(msg) >
-               l->retained_bytes_max;
-}
-
-uint64_t machine_retained_size(const struct machine *m, struct bytes topic,
-                               struct holder_id login)
-{
-    const struct retained_item *old = retained_get(m->retained, topic);
-    bool is_own = old != NULL &&
-                  (old->holder == NULL ||
-                   holder_id_equal(holder_id_of(holder_tenant(old->holder)),
-                                   m->quotas->tenant_of(m, login)));
-    return is_own ? message_size(old->body->message) : 0;
-}
-
-bool machine_may_retain(const struct machine *m, const struct message *msg,
-                        const struct route_context *context)
-{
-    return !retained_full(m, msg) &&
-           (!quota_applies(m->quotas) || context->settles ||
-            !quota_refuses_message(
-                m->quotas, context->login, QUOTA_RETAINED, message_size(msg),
-                machine_retained_size(m, message_topic(msg), context->login),
-                NULL));
-}
-
-static void announce_replacement(const struct routing *r)
-{
-    const struct machine_options *opt = &r->m->opt;
-    if (opt->events->retained_replaced != NULL) {
-        opt->events->retained_replaced(opt->ctx, routing_plain(r));
-    }
-}
-
-/* False if a limit keeps it from being retained. */
-static bool route_retained(struct routing *r,
-                           const struct route_context *context)
-{
-    struct machine *m = r->m;
-    if (!r->msg->retain || context->stored_ms != 0) {
-        return true;
-    }
-    struct bytes topic = message_topic(r->msg);
-    if (r->msg->payload_len == 0) {
-        announce_replacement(r);
-        (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
-        return true;
-    }
-    if (!machine_may_retain(m, r->msg, context)) {
-        machine_discarded(m, bytes_str("retained messages"),
-                          COUNTER_DROPPED_QUOTA, 1);
-        return false;
-    }
-    announce_replacement(r);
-    struct body *body = r->plain != NULL
-                            ? body_add(m->bodies, machine_new_id(m), r->plain)
-                            : body_ref(routing_body(r));
-    retained_set(m->retained, r->id, body, m->at.index, context->login);
-    body_unref(m->bodies, body);
-    return true;
-}
-
-void machine_route_retain(struct machine *m, struct message *msg, uint64_t id,
-                          const struct route_context *context)
-{
-    struct routing r = {.m = m, .msg = msg, .id = id};
-    (void)route_retained(&r, context);
-    m->concerned |= msg->retain ? UINT64_MAX : 0;
-    routing_close(&r);
 }
 
 /* ---- groups */
@@ -367,7 +282,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
                           .promised = r->promised,
                           .session_next =
                               r->plain != NULL ? FANOUT_NO_SESSIONS : 0};
-    bool is_unretained = !route_retained(r, plan->context);
+    bool is_unretained = !retain_route(r, plan->context);
     uint64_t interested = interested_nodes(m);
     m->concerned |= r->msg->retain ? UINT64_MAX : interested;
     r->matched = interested != 0;
@@ -623,8 +538,10 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
     }
-    bool met = whole && msg->retain && msg->payload_len > 0 &&
-               !machine_may_retain(m, msg, plan->context);
+    if (whole && retain_refuses(r, plan->context)) {
+        return true;
+    }
+    bool met = false;
     size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
@@ -773,6 +690,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
         (context->step && !promise_queue(&r, &plan)) ||
         (context->can_wait && !finds_room(&r, &plan))) {
         result.refuser = r.refuser;
+        result.retained_full = r.retained_full;
         charge(m, &plan, 0);
         routing_close(&r);
     } else {

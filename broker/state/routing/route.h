@@ -47,6 +47,7 @@ struct route_result {
     bool missed;           /* a queue was at its bound */
     bool received;         /* a receiver has it already */
     bool only_unretained;  /* a limit on retained messages caused `reason` */
+    bool retained_full;    /* refused at the cluster's limit on those */
     bool lacks_group;      /* refused because of `needs_group` */
     uint32_t fanout_bytes; /* see struct machine_result */
     uint64_t refuser;      /* the group whose own limit refused it, or 0 */

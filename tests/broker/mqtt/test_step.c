@@ -120,21 +120,23 @@ Test(step, subscribers_get_the_key_and_no_condition)
 {
     step.key = bytes_str("k");
     step_put_forwarded(&out, &step,
-                       LIST("job-ack", "1", "a", "b", "delayed-cancel", "n"));
+                       LIST("job-ack", "1", "a", "b", "delayed-cancel", "n"),
+                       (struct bytes){0});
     cr_assert(bytes_equal(buf_bytes(&out), LIST("a", "b", "dedup-id", "k")));
     buf_clear(&out);
-    step_put_forwarded(&out, &step, LIST("dedup-id", "k", "a", "b"));
+    step_put_forwarded(&out, &step, LIST("dedup-id", "k", "a", "b"),
+                       (struct bytes){0});
     cr_assert(bytes_equal(buf_bytes(&out), buf_bytes(&list)));
 }
 
 Test(step, a_parsed_list_loses_only_its_conditions)
 {
     cr_assert_eq(parse(LIST("a", "b", "dedup-id", "k")), STEP_OK);
-    step_put_forwarded(&out, &step, buf_bytes(&list));
+    step_put_forwarded(&out, &step, buf_bytes(&list), (struct bytes){0});
     cr_assert(bytes_equal(buf_bytes(&out), buf_bytes(&list)));
     buf_clear(&out);
     cr_assert_eq(parse(LIST("dedup-id", "k", "job-ack", "1")), STEP_OK);
-    step_put_forwarded(&out, &step, buf_bytes(&list));
+    step_put_forwarded(&out, &step, buf_bytes(&list), (struct bytes){0});
     cr_assert(bytes_equal(buf_bytes(&out), LIST("dedup-id", "k")));
 }
 
@@ -198,6 +200,6 @@ Test(step, job_required_needs_a_key_and_is_not_forwarded)
     cr_assert_eq(step_check(&step, bytes_str("a"), 1), STEP_OK);
     cr_assert_eq(step_check(&step, bytes_str("$delayed/1/a"), 1),
                  STEP_BAD_REQUIRED);
-    step_put_forwarded(&out, &step, buf_bytes(&list));
+    step_put_forwarded(&out, &step, buf_bytes(&list), (struct bytes){0});
     cr_assert(bytes_equal(buf_bytes(&out), LIST("dedup-id", "k")));
 }

@@ -358,6 +358,9 @@ Test(jobs, a_place_stays_free_for_the_next_job_of_a_rate)
     paced.job.prefetch = bulk.job.prefetch = 1;
     paced.job.priority = 2;
     paced.job.interval_ms = 100;
+    assign(&bulk, 999, 999);
+    pass_ms(101);
+    puback(bulk.client, expect_job(bulk.client, 999));
     assign(&paced, 1, 1);
     assign(&bulk, 1000, 1001);
     for (uint64_t id = 1; id <= JOB_PACED_WAIT_MAX_MS / 100; id++) {
@@ -369,6 +372,21 @@ Test(jobs, a_place_stays_free_for_the_next_job_of_a_rate)
     }
     puback(paced.client, receive_job(paced.client).packet_id);
     expect_job(paced.client, 1000); /* it does not starve */
+}
+
+Test(jobs, no_place_stays_free_at_the_cost_of_short_jobs)
+{
+    struct membership paced = clean_member();
+    struct membership bulk = membership_of(paced.client);
+    paced.job.prefetch = bulk.job.prefetch = 1;
+    paced.job.priority = 2;
+    paced.job.interval_ms = 100;
+    assign(&paced, 1, 1);
+    assign(&bulk, 1000, 1001);
+    puback(paced.client, expect_job(paced.client, 1));
+    pass_ms(10);
+    puback(bulk.client, expect_job(bulk.client, 1000));
+    expect_job(bulk.client, 1001);
 }
 
 Test(jobs, no_job_passes_an_ordered_one_that_was_refused)

@@ -9,7 +9,8 @@
 #include "tests/broker/state/random_world.h"
 
 /* No filter matches it, so only its retained message can change. */
-#define PROGRESS_TOPIC "progress"
+#define PROGRESS_TOPIC  "progress"
+#define RESULT_PROPERTY "\046\000\020job-result-topic\000\003a/b"
 
 static struct {
     unsigned accepted, too_late, not_delivered;
@@ -32,6 +33,10 @@ static inline void make_step(struct command *cmd)
         p->step.digest = (struct pair){1 + below(60), 0};
         p->step.cancel = bytes_str(names[below(6)]);
         p->step.subscribed = below(2) == 0;
+    }
+    if (below(2) == 0) { /* some filters match this result topic */
+        p->message.properties = (struct bytes){(const uint8_t *)RESULT_PROPERTY,
+                                               sizeof RESULT_PROPERTY - 1};
     }
     cmd->type = COMMAND_STEP;
 }
@@ -84,6 +89,10 @@ static inline void random_progress(void)
     bool is_allowed = has_entry
                           ? groups_was_delivered(e, session)
                           : has_stub && lane_stub_has_session(stub, session);
+    if (machine_level(m) >= CURRENT_ATTEMPT_LEVEL) {
+        is_allowed &=
+            has_entry && e->member != NULL && e->member->session == session;
+    }
     uint64_t disk_bytes = lanes_totals(m->lanes)->disk_bytes;
     bool retain = below(4) != 0;
     char *payload = mem_printf("%llu", (unsigned long long)w->f->at.index);

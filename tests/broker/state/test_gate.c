@@ -2,6 +2,7 @@
 #include "tests/broker/state/side_world.h"
 
 #include "base/rand.h"
+#include "broker/mqtt/levels.h"
 
 TestSuite(gate, .init = side_world_open, .fini = world_close);
 
@@ -134,6 +135,25 @@ Test(gate, a_rate_wakes_the_leader_at_most_every_20_ms)
                      f->at.stamp_ms + GATE_WAKE_MS);
         pass_ms(GATE_WAKE_MS);
         cr_assert_eq(delivered(), 101 + 20 * n);
+    }
+}
+
+Test(gate, an_idle_queue_saves_up_no_slots_of_a_low_rate)
+{
+    set_policy("declared=true rate_messages=5");
+    if (machine_level(f->m[0]) < EVEN_RATE_LEVEL) {
+        return;
+    }
+    join(0, 1, false);
+    static const uint64_t idle_ms[] = {0, 290, 5000};
+    for (unsigned n = 0; n < 3; n++) {
+        pass_ms(idle_ms[n]);
+        publish_jobs(2 * n, 2 * n + 1, 1);
+        settle();
+        pass_ms(199);
+        cr_assert_eq(delivered(), 2 * n + 1);
+        pass_ms(GATE_WAKE_MS);
+        cr_assert_eq(delivered(), 2 * n + 2);
     }
 }
 

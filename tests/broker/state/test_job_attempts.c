@@ -224,18 +224,24 @@ Test(job_attempts, an_unsent_qos_2_job_survives_its_connection)
 #define POISON 7U
 
 /* Its window is 20. It crashes when it has the poison job, and else finishes
- * its newest job. Returns the number of crashes. */
+ * its newest job. Returns the number of crashes, without those that blame no
+ * job because it had several suspects. */
 static unsigned run_crashing_consumer(bool durable)
 {
     unsigned crashes = 0;
+    unsigned blameless = 0;
     struct member *a = join(0, 1, durable);
     while (group_unfinished(the_group()) > 0) {
         if (a->serial == 0) {
             pace(a, 20, 20, false);
         }
         bool poisoned = false;
+        unsigned suspects = 0;
         for (size_t i = 0; i < a->count; i++) {
             poisoned |= job_at(a, i) == POISON;
+            suspects +=
+                groups_entry(machine_groups(f->m[0]), a->held[i].job)->losses ==
+                GROUP_SUSPECT;
         }
         if (!poisoned) {
             cr_assert_gt(a->count, 0);
@@ -243,10 +249,13 @@ static unsigned run_crashing_consumer(bool durable)
             continue;
         }
         cr_assert_lt(++crashes, 10);
+        blameless += suspects > 1;
         crash(a);
         a = join(0, 1, durable);
     }
-    return crashes;
+    cr_assert_leq(blameless,
+                  machine_level(f->m[0]) >= SUSPECT_GROUPS_LEVEL ? 3 : 0);
+    return crashes - blameless;
 }
 
 Test(job_attempts, crashes_bury_only_the_poison_job)
@@ -338,6 +347,39 @@ Test(job_attempts, a_session_holds_one_suspect_in_all_its_groups)
     reload();
     ack(a, 0);
     EXPECT_JOBS(a, "2");
+}
+
+/* It takes all that it is sent as one batch, and crashes on the poison job. */
+Test(job_attempts, suspects_return_in_growing_groups)
+{
+    enum { JOBS = 60, LATE_POISON = 50 };
+    set_policy("max_deliveries=3 retry_min_s=0");
+    if (machine_level(f->m[0]) < SUSPECT_GROUPS_LEVEL) {
+        return;
+    }
+    publish(JOBS);
+    struct member *a = join(0, 1, false);
+    unsigned batches = 0;
+    for (; group_unfinished(the_group()) > 0; batches++) {
+        if (a->serial == 0) {
+            pace(a, JOBS, JOBS, false);
+        }
+        reload();
+        bool poisoned = false;
+        for (size_t i = 0; i < a->count; i++) {
+            poisoned |= job_at(a, i) == LATE_POISON;
+            cr_assert_leq(a->held[i].attempt, 3);
+        }
+        if (poisoned) {
+            crash(a);
+            a = join(0, 1, false);
+        }
+        for (size_t n = poisoned ? 0 : a->count; n > 0; n--) {
+            ack(a, 0);
+        }
+        cr_assert_lt(batches, JOBS / 2);
+    }
+    cr_assert_eq(dead_letters(), 1);
 }
 
 Test(job_attempts, without_max_deliveries_there_are_no_suspects)

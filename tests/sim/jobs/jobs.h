@@ -20,6 +20,7 @@
 #define JOBS_GROUP   "$share/g/j/#"
 #define JOBS_SETTING "shared_group/g/j/#"
 #define JOBS_TOPIC   "j/%u"
+#define JOBS_ANSWER  "answers/%u"
 #define JOBS_CLIENT  "worker-%zu"
 #define JOBS_ERROR   "the database is down"
 #define JOBS_MS      UINT64_C(1000)
@@ -218,6 +219,12 @@ static inline bool jobs_run_late(const struct jobs_scenario *s)
 {
     return s->steps && s->ack_timeout_s != 0 &&
            (s->trouble == TROUBLE_HANG_UPS || s->trouble == TROUBLE_MIXED);
+}
+
+/* Do the jobs name a result topic? */
+static inline bool jobs_have_answers(const struct jobs_scenario *s)
+{
+    return s->steps && s->trouble != TROUBLE_UPGRADE;
 }
 
 /* Proposes a command on this node. False if the node is not serving. */

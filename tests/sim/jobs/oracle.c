@@ -1,12 +1,14 @@
 /* Invariants J1 to J6 and J9, from the packets on the wire and the reference
  * machine.
  */
+#include "broker/mqtt/job_result.h"
 #include "tests/sim/jobs/jobs.h"
 
 #include "broker/state/model/backlog.h"
 #include "broker/state/routing/letters.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #define PAUSE_TAKES_US JOBS_SECOND
 
@@ -272,6 +274,23 @@ static void read_letters(struct jobs *j)
     lane_read_end(read);
 }
 
+static void check_answer(const struct jobs *j, uint32_t number)
+{
+    char topic[32];
+    (void)snprintf(topic, sizeof topic, JOBS_ANSWER, number);
+    const struct retained_item *item =
+        retained_get(machine_retained(j->reference), bytes_str(topic));
+    if (item == NULL) {
+        sim_fail("J9: job %u has no answer", number);
+        return;
+    }
+    bool failed =
+        job_failure_of(message_properties(item->body->message)).len > 0;
+    if (failed != (j->jobs[number].letters > 0)) {
+        sim_fail("J9: the answer of job %u contradicts its end", number);
+    }
+}
+
 void jobs_oracle_finish(struct jobs *j)
 {
     jobs_oracle_step(j);
@@ -285,6 +304,9 @@ void jobs_oracle_finish(struct jobs *j)
             job->results + job->letters != 1) {
             sim_fail("J9: job %u has %u results and %u dead letters", number,
                      job->results, job->letters);
+        }
+        if (jobs_have_answers(&j->scenario) && job->rank != 0) {
+            check_answer(j, number);
         }
     }
 }

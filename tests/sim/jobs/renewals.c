@@ -24,7 +24,8 @@ void renewals_step(struct jobs *j)
     if (kind >= PAY) {
         const struct step step = {.key = bytes_of(&month, 1),
                                   .cancel = bytes_of(&name, 1)};
-        step_put_forwarded(&properties, &step, (struct bytes){0});
+        step_put_forwarded(&properties, &step, (struct bytes){0},
+                           (struct bytes){0});
         c.publish.message.properties = buf_bytes(&properties);
         step_describe(&c, &step,
                       (struct delayed_owner){true, bytes_str(CALLER)});

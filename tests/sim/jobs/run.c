@@ -3,7 +3,9 @@
 #include "tests/sim/jobs/jobs.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/property.h"
 #include "broker/session/step.h"
 #include "broker/state/ground/dedup.h"
 #include "broker/state/ground/groups/groups.h"
@@ -223,7 +225,17 @@ static bool publish_job(struct jobs *j, uint64_t node, uint32_t job)
         step_describe(&c, &(struct step){.key = {payload, 8}},
                       (struct delayed_owner){0});
     }
-    return jobs_submit(j, node, &c);
+    struct buf properties = {0};
+    if (jobs_have_answers(&j->scenario)) {
+        char answer[32];
+        (void)snprintf(answer, sizeof answer, JOBS_ANSWER, job);
+        property_put_pair(&properties, bytes_str(JOB_RESULT_PROPERTY),
+                          bytes_str(answer));
+        c.publish.message.properties = buf_bytes(&properties);
+    }
+    bool submitted = jobs_submit(j, node, &c);
+    buf_close(&properties);
+    return submitted;
 }
 
 static void publish_burst(struct jobs *j)

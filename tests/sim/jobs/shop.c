@@ -83,7 +83,8 @@ static void request(struct jobs *j, unsigned order)
     }
     struct buf properties = {0};
     if (kind != SET && kind != CANCEL) {
-        step_put_forwarded(&properties, &step, (struct bytes){0});
+        step_put_forwarded(&properties, &step, (struct bytes){0},
+                           (struct bytes){0});
         c.publish.message.properties = buf_bytes(&properties);
         step_describe(&c, &step, caller);
     }

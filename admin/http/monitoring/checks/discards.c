@@ -36,7 +36,8 @@ static const struct assessment assessments[] = {
      "an empty payload cancels a time-out, so give it a payload, or cancel "
      "with the delay 0"},
     {COUNTER_DROPPED_QUOTA, SEVERITY_WARNING,
-     "delete retained messages, or raise their limit"},
+     "delete retained messages, or raise max_retained_messages, "
+     "max_retained_bytes or the tenant's max_disk"},
     {COUNTER_MESSAGES_MISADDRESSED, SEVERITY_CRITICAL,
      "correct the publisher's topic"},
     {COUNTER_SHARED_DEAD_LETTERS_DROPPED, SEVERITY_CRITICAL,

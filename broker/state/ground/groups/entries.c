@@ -138,7 +138,7 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
     }
     job_move(e, &place);
     groups_served(gs, e->group, m, e->node);
-    groups_gate_pass(gs, e->group);
+    groups_gate_pass(gs, e->group, e->body->message->published_ms);
     bool again = e->deliveries > 1;
     e->group->counts.delivered++;
     e->group->counts.redelivered += again;
@@ -408,6 +408,7 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
         return ERR_NOTFOUND;
     }
     groups_recall_overtaken(gs, e);
+    groups_suspects_clear(gs, e);
     move_account_clear_failures(&g->moves);
     job_end(e);
     groups_serve(gs, g);

@@ -1,3 +1,5 @@
+#include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 
 #define NS_PER_MS UINT64_C(1000000)
@@ -75,7 +77,15 @@ uint32_t groups_gate_interval_ms(const struct group *g)
                : 0;
 }
 
-void groups_gate_pass(struct groups *gs, struct group *g)
+/* A rate that wake-ups can space evenly uses earlier slots only to make up for
+ * a late wake-up. A higher one sends its jobs in bursts anyway. */
+static bool is_even(const struct groups *gs, const struct group *g)
+{
+    return gs->level >= EVEN_RATE_LEVEL &&
+           interval_ns(g) > GATE_WAKE_MS * NS_PER_MS;
+}
+
+void groups_gate_pass(struct groups *gs, struct group *g, uint64_t published_ms)
 {
     if (!has_rate(g)) {
         return;
@@ -84,8 +94,14 @@ void groups_gate_pass(struct groups *gs, struct group *g)
         gs->now_ms > GATE_BURST_MS ? gs->now_ms - GATE_BURST_MS : 1;
     uint64_t oldest_ns = oldest_ms * NS_PER_MS;
     uint64_t slot_ns = g->gate.slot_ns != 0 ? next_slot_ns(g) : 0;
+    if (is_even(gs, g)) {
+        uint64_t from_ms = slot_ns < oldest_ns
+                               ? gs->now_ms
+                               : min_u64(published_ms, gs->now_ms);
+        oldest_ns = max_u64(oldest_ns, from_ms * NS_PER_MS);
+    }
     rows_touch(gs->rows, &g->row);
-    g->gate.slot_ns = slot_ns > oldest_ns ? slot_ns : oldest_ns;
+    g->gate.slot_ns = max_u64(slot_ns, oldest_ns);
 }
 
 void groups_gate_refund(struct groups *gs, struct group *g)

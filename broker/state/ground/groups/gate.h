@@ -46,8 +46,9 @@ enum wait_reason groups_gate_reason(const struct groups *gs,
                                     const struct group *g);
 /* See share_job.interval_ms. */
 uint32_t groups_gate_interval_ms(const struct group *g);
-/* Uses a slot for an assignment. */
-void groups_gate_pass(struct groups *gs, struct group *g);
+/* Uses a slot for the assignment of a job that was published at that time. */
+void groups_gate_pass(struct groups *gs, struct group *g,
+                      uint64_t published_ms);
 /* Gives back the slot of an assignment that was never sent. */
 void groups_gate_refund(struct groups *gs, struct group *g);
 /* After serving the group: sets or clears its wake-up time. */

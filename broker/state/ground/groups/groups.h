@@ -141,6 +141,9 @@ struct group_member {
     bool has_reserved;           /* it was assigned a job in this epoch */
     bool recalled;               /* its worker owes a RETURN */
     bool leaving;                /* it has unsubscribed, and still holds jobs */
+    /* From level 10 on: see suspects.c. */
+    bool lost_suspects;        /* its last connection held several */
+    uint16_t cleared_suspects; /* that its connection has acknowledged */
     /* Derived from the rows. */
     bool is_free;           /* it has room, and is below its window */
     bool recallable;        /* it has stalled, and may have reservations */

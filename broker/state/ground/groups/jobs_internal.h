@@ -50,7 +50,10 @@ static inline bool groups_is_suspect(const struct group_entry *e)
 {
     return e->losses == GROUP_SUSPECT;
 }
-/* Is the entry a suspect, and does the member's session hold one? */
+/* Call before an acknowledged job ends. */
+void groups_suspects_clear(struct groups *gs, const struct group_entry *e);
+/* Is the entry a suspect, and does the member's session hold as many as it may?
+ */
 bool groups_suspect_bars(const struct group_entry *e,
                          const struct group_member *m);
 /* The entry has entered group.waiting, or is about to leave it. */
@@ -66,8 +69,9 @@ struct ordered_pos groups_suspects_skip(struct group *g);
 bool groups_member_may_be_crashing(const struct group_member *m);
 /* The effect on an entry when its consumer's connection is lost. */
 struct group_loss {
-    uint8_t losses; /* its new count; 0: unchanged */
-    bool is_spared; /* even if it has no attempt left */
+    uint8_t losses;   /* its new count; 0: unchanged */
+    bool is_refunded; /* it uses no attempt, and has no back-off */
+    bool is_spared;   /* even if it has no attempt left */
 };
 struct group_loss groups_loss_of(const struct group_entry *e,
                                  enum group_end end);

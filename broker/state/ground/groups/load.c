@@ -16,7 +16,7 @@
 #define MEMBER_SLOW    0x10u /* it has slow_start_ms; from level 5 on */
 #define MEMBER_NAMED   0x20u /* it has client_id; from level 7 on */
 #define MEMBER_EXEMPT  0x40u /* from level 10 on */
-#define MEMBER_MASK    0x7fu
+#define MEMBER_SUSPECT 0x80u /* it has the fields of suspects.c; likewise */
 /* With an entry's state: at which QoS its member got it, and whether that
  * member is not stored. */
 #define ENTRY_STATE_MASK   0x07u
@@ -239,12 +239,14 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
 {
     const struct group_member *m =
         container_of(row, const struct group_member, row);
+    bool has_suspects = m->cleared_suspects != 0 || m->lost_suspects;
     unsigned flags = (m->durable ? MEMBER_DURABLE : 0) |
                      (m->retain_as_published ? MEMBER_RAP : 0) |
                      (m->held ? MEMBER_HELD : 0) |
                      (m->exempt ? MEMBER_EXEMPT : 0) |
                      (m->slow_start_ms != 0 ? MEMBER_SLOW : 0) |
                      (m->client_id.len != 0 ? MEMBER_NAMED : 0) |
+                     (has_suspects ? MEMBER_SUSPECT : 0) |
                      (member_has_level_3(m) ? MEMBER_LEVEL_3 : 0);
     buf_add_uvarint(out, m->group->row.key);
     buf_add_uvarint(out, m->session);
@@ -265,6 +267,10 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
     }
     if (m->client_id.len != 0) {
         buf_add_blob(out, buf_bytes(&m->client_id));
+    }
+    if ((flags & MEMBER_SUSPECT) != 0) {
+        buf_add_u16(out, m->cleared_suspects);
+        buf_add_u8(out, m->lost_suspects);
     }
 }
 
@@ -444,10 +450,9 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     return reads && !groups_reader_begin(gs, g) ? ERR_CORRUPT : 0;
 }
 
-static bool member_valid(const struct group_member *m, uint8_t flags)
+static bool member_valid(const struct group_member *m)
 {
-    return (flags & ~MEMBER_MASK) == 0 && m->qos <= 2 && m->node < 64 &&
-           m->receive_max <= UINT16_MAX;
+    return m->qos <= 2 && m->node < 64 && m->receive_max <= UINT16_MAX;
 }
 
 int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
@@ -486,7 +491,12 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
         r.failed |= gs->level < ABSENT_CLIENT_ID_LEVEL || client_id.len == 0 ||
                     o.jobs.claim == 0 || o.session != id;
     }
-    if (!reader_done(&r) || g == NULL || !member_valid(&o, flags) ||
+    if ((flags & MEMBER_SUSPECT) != 0) {
+        o.cleared_suspects = reader_u16(&r);
+        o.lost_suspects = reader_u8(&r) != 0;
+        r.failed |= gs->level < SUSPECT_GROUPS_LEVEL;
+    }
+    if (!reader_done(&r) || g == NULL || !member_valid(&o) ||
         subscription_id > UINT32_MAX || receive_max > UINT32_MAX ||
         groups_member(gs, id) != NULL ||
         groups_member_find(gs, g, o.session) != NULL ||

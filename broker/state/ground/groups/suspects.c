@@ -1,8 +1,13 @@
 /* A job that crashes its consumer takes all jobs on that connection with it,
  * and nothing shows which one was the cause. So the jobs of repeated losses
- * become suspects, and a session holds one suspect at a time. The next crash
+ * become suspects, and a new connection holds one suspect at a time. A crash
  * then identifies the job. Other jobs keep flowing beside a suspect, so that a
- * consumer's batches still fill. */
+ * consumer's batches still fill.
+ *
+ * From SUSPECT_GROUPS_LEVEL on, each suspect that the connection acknowledges
+ * lets it hold one more, so their number doubles with each batch. A crash with
+ * several blames none. It needs an acknowledgement before it, so such crashes
+ * cannot go on for ever. */
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
@@ -46,6 +51,21 @@ static enum group_end end_of(struct list *memberships)
     return urgent ? GROUP_END_SUSPECTS : GROUP_END_LOST;
 }
 
+static size_t sent_suspects(struct list *memberships)
+{
+    size_t count = 0;
+    LIST_FOREACH_LINK (it, memberships) {
+        const struct group_member *m =
+            container_of(it, struct group_member, session_link);
+        LIST_FOREACH_LINK (at, &m->entries) {
+            const struct group_entry *e =
+                container_of(at, struct group_entry, link);
+            count += is_sent(e) && groups_is_suspect(e);
+        }
+    }
+    return count;
+}
+
 void groups_connection_ends(struct groups *gs, struct list *memberships,
                             bool excused)
 {
@@ -53,11 +73,15 @@ void groups_connection_ends(struct groups *gs, struct list *memberships,
         return;
     }
     enum group_end end = excused ? GROUP_END_EXCUSED : end_of(memberships);
+    bool several =
+        gs->level >= SUSPECT_GROUPS_LEVEL && sent_suspects(memberships) > 1;
     LIST_FOREACH_LINK (it, memberships) {
         struct group_member *m =
             container_of(it, struct group_member, session_link);
         rows_touch(gs->rows, &m->row);
         m->end = (uint8_t)end;
+        m->lost_suspects = several;
+        m->cleared_suspects = 0;
         groups_yield_note_end(m);
     }
 }
@@ -85,6 +109,9 @@ struct group_loss groups_loss_of(const struct group_entry *e,
     if (max <= 1 || PLANTED(bury_bystanders)) {
         return (struct group_loss){0};
     }
+    if (groups_is_suspect(e) && e->member->lost_suspects) {
+        return (struct group_loss){.is_spared = true, .is_refunded = true};
+    }
     bool identified = groups_is_suspect(e) || end == GROUP_END_ONE_JOB;
     bool suspect =
         e->losses > 0 || end == GROUP_END_SUSPECTS || is_near_last_attempt(e);
@@ -94,7 +121,7 @@ struct group_loss groups_loss_of(const struct group_entry *e,
 
 /* ---- suspects that members hold */
 
-/* The map's values are counts. A count exceeds 1 only in damaged rows. */
+/* The map's values are counts. */
 static uintptr_t held_by(const struct groups *gs, uint64_t session)
 {
     return (uintptr_t)u64map_get(&gs->suspects, session);
@@ -103,7 +130,18 @@ static uintptr_t held_by(const struct groups *gs, uint64_t session)
 bool groups_suspect_bars(const struct group_entry *e,
                          const struct group_member *m)
 {
-    return groups_is_suspect(e) && held_by(e->group->groups, m->session) > 0;
+    return groups_is_suspect(e) &&
+           held_by(e->group->groups, m->session) > m->cleared_suspects;
+}
+
+void groups_suspects_clear(struct groups *gs, const struct group_entry *e)
+{
+    struct group_member *m = e->member;
+    if (groups_is_suspect(e) && gs->level >= SUSPECT_GROUPS_LEVEL &&
+        m != NULL && m->node != 0 && m->cleared_suspects < UINT16_MAX) {
+        rows_touch(gs->rows, &m->row);
+        m->cleared_suspects++;
+    }
 }
 
 void groups_suspects_give(struct group_entry *e)
@@ -127,7 +165,9 @@ void groups_suspects_ungive(struct group_entry *e)
     assert(held > 0);
     if (held > 1) {
         (void)u64map_put(&gs->suspects, session, (void *)(held - 1));
-    } else if (gs->events.resume != NULL) {
+    }
+    if ((held == 1 || gs->level >= SUSPECT_GROUPS_LEVEL) &&
+        gs->events.resume != NULL) {
         gs->events.resume(gs->events.ctx, e->member, true);
     }
 }

@@ -112,8 +112,10 @@ struct verdict verdict_of_attempt(const struct group_entry *e,
     if (!loss.is_spared && !has_attempt_left(e)) {
         return verdict_dead_letter(LETTER_MAX_DELIVERIES);
     }
-    struct verdict v = retry_after(retry_delay_ms(e, cause));
+    struct verdict v =
+        retry_after(loss.is_refunded ? 0 : retry_delay_ms(e, cause));
     v.losses = loss.losses;
+    v.refunds_attempt = loss.is_refunded;
     return v;
 }
 
