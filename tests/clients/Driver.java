@@ -6,6 +6,7 @@ import avocet.client.Credentials;
 import avocet.client.Handler;
 import avocet.client.ItemResult;
 import avocet.client.Job;
+import avocet.client.JobFailedException;
 import avocet.client.Message;
 import avocet.client.PermanentException;
 import avocet.client.RefusedException;
@@ -63,6 +64,8 @@ final class Driver {
   private static volatile Worker worker;
   private static boolean futures;
 
+  record Amount(long amountCents) {}
+
   record Typed(long id, Instant at, Optional<String> note, Optional<String> none) {}
 
   private static final class Tagged implements Codec {
@@ -106,6 +109,7 @@ final class Driver {
       Throwable error = e instanceof ExecutionException ? e.getCause() : e;
       print("id", request.get(0), "message", error.getMessage(),
           "error", nameOf(error),
+          "reason", error instanceof JobFailedException failed ? failed.reason() : null,
           "code", error instanceof RefusedException refused ? refused.code() : null,
           "dedup_id", error instanceof UnknownOutcomeException unknown ? unknown.dedupId() : null);
     }
@@ -165,6 +169,12 @@ final class Driver {
         System.exit(3);
       }
       case "work" -> client.work(workOptions(args.get(0), options), Driver::handle);
+      case "work_batch" -> client.workBatch(workOptions(args.get(0), options),
+          options.get("size").asInt(), waitOf(options), Driver::handleBatch);
+      case "publish" -> {
+        Message message = message(args, 0, options);
+        return futures ? client.async().publish(message) : client.publish(message);
+      }
       case "worker" -> worker = client.worker(workOptions(args.get(0), options), Driver::handle);
       case "ready" -> worker.ready().get();
       case "status" -> {
@@ -178,6 +188,9 @@ final class Driver {
         } else {
           worker.stop(duration(args.get(0)));
         }
+      }
+      case "read_amount" -> {
+        return client.result(name).orElseThrow().data(Amount.class);
       }
       case "enqueue_typed" -> client.enqueue(name,
           new Typed((1L << 53) + 1, Instant.EPOCH, Optional.of("gift"), Optional.empty()));
@@ -330,6 +343,13 @@ final class Driver {
     print("ended", job.topic(), "results", results);
   }
 
+  private static void handleBatch(List<Job> jobs) throws Exception {
+    print("batch", jobs.stream().map(Job::topic).toList());
+    for (Job job : jobs) {
+      handle(job);
+    }
+  }
+
   private static Object step(Job job, String name, JsonNode argument) throws Exception {
     String text = argument.asText();
     return switch (name) {
@@ -342,6 +362,11 @@ final class Driver {
       case "complete" -> job.complete(Message.of(text, List.of()).withProperties(job.properties()));
       case "keep" -> job.complete(Message.of(argument.get("topic").asText(), keptData(argument))
           .withProperties(job.properties()), duration(argument.get("keep")));
+      case "keep_result" -> job.keepResult(argument);
+      case "keep_unencodable" -> job.keepResult(new Object());
+      case "keep_large" -> job.keepResult("x".repeat(argument.asInt()));
+      case "expiring" ->
+          job.complete(Message.of(text, List.of()).withExpiry(Duration.ofSeconds(1)));
       case "progress" -> job.progress(
           argument.get("topic").asText(), keptData(argument), duration(argument.get("keep")));
       case "reply" -> job.reply(argument);
@@ -440,7 +465,8 @@ final class Driver {
       properties.put(property.getKey(), property.getValue().asText());
     }
     return new Message(args.get(first).asText(), args.get(first + 1), properties,
-        options.path("dedup_id").textValue());
+        options.path("dedup_id").textValue(), options.path("result").textValue(),
+        options.has("expiry") ? duration(options.get("expiry")) : null);
   }
 
   private static Schedule schedule(JsonNode options) {

@@ -5,8 +5,7 @@ const dns = require("dns");
 const {once} = require("events");
 const fs = require("fs");
 const readline = require("readline");
-const {connect, createJob, decodeBigInts, PermanentError, RetryError} =
-  require("../../clients/node");
+const {connect, createJob, PermanentError, RetryError} = require("../../clients/node");
 
 const print = event => console.log(JSON.stringify(event));
 const context = new AsyncLocalStorage();
@@ -31,6 +30,10 @@ const steps = {
   complete: (job, topic) => job.complete(topic, [], {properties: job.properties}),
   keep: (job, {topic, data = Buffer.alloc(0), keep}) =>
     job.complete(topic, data, {keep, properties: job.properties}),
+  keep_result: (job, data) => job.keepResult(data),
+  keep_unencodable: job => job.keepResult(new Set([1])),
+  keep_large: (job, size) => job.keepResult("x".repeat(size)),
+  expiring: (job, topic) => job.complete(topic, [], {expiry: "1s"}),
   progress: (job, {topic, data = Buffer.alloc(0), keep}) => job.progress(topic, data, {keep}),
   reply: (job, data) => job.reply(data),
   reply_large: (job, size) => job.reply("x".repeat(size)),
@@ -51,6 +54,11 @@ async function handle(job) {
     results.push(await steps[step](job, argument));
   }
   print({ended: job.topic, results});
+}
+
+async function handleBatch(jobs) {
+  print({batch: jobs.map(job => job.topic)});
+  for (const job of jobs) await handle(job);
 }
 
 const around = (job, run) => job.properties.forget ||
@@ -139,7 +147,6 @@ async function call(method, args, given) {
     options.encode = data => "v2" + JSON.stringify(data);
     options.decode = payload => JSON.parse(String(payload).split("v2")[1]);
   }
-  if (given.decode) options.decode = decodeBigInts;
   if (given.credentials) {
     options.credentials = async () =>
       ({username: "shop", password: await fs.promises.readFile(given.credentials, "utf8")});
@@ -158,6 +165,7 @@ async function call(method, args, given) {
   else if (method === "result") return result(...args, options);
   else if (method === "results") return results(...args, options);
   else if (method === "release") release();
+  else if (method === "work_batch") return client.workBatch(...args, handleBatch, options);
   else if (method === "worker") worker = client.worker(...args, handle, options);
   else if (["status", "ready", "stop"].includes(method)) return worker[method](...args);
   else if (method === "try_schedule") return client.trySchedule(...args, options);
@@ -170,5 +178,6 @@ readline.createInterface({input: process.stdin}).on("line", line => {
   const [id, ...request] = JSON.parse(line);
   call(...request).then(
     value => print({id, value}),
-    ({name, message, code, dedupId}) => print({id, error: name, message, code, dedup_id: dedupId}));
+    ({name, message, code, reason, dedupId}) =>
+      print({id, error: name, message, code, reason, dedup_id: dedupId}));
 });

@@ -183,6 +183,14 @@ def step(job, name, argument=None):
         case "keep":
             return complete(argument["topic"], kept_data(argument), keep=argument["keep"],
                             properties=job.properties)
+        case "keep_result":
+            return (job.akeep_result if ASYNC else job.keep_result)(argument)
+        case "keep_unencodable":
+            return step(job, "keep_result", {1})
+        case "keep_large":
+            return step(job, "keep_result", "x" * argument)
+        case "expiring":
+            return complete(argument, [], expiry="1s")
         case "progress":
             return (job.aprogress if ASYNC else job.progress)(
                 argument["topic"], kept_data(argument), keep=argument["keep"])
@@ -224,6 +232,21 @@ def handle(job):
 
 async def handle_async(job):
     report(ended=job.topic, results=[await resolved(step(job, *words)) for words in steps(job)])
+
+
+def batch_steps(jobs):
+    report(batch=[job.topic for job in jobs])
+    return [(job, words) for job in jobs for words in steps(job)]
+
+
+def handle_batch(jobs):
+    for job, words in batch_steps(jobs):
+        step(job, *words)
+
+
+async def handle_batch_async(jobs):
+    for job, words in batch_steps(jobs):
+        await resolved(step(job, *words))
 
 
 async def unit_test(job):
@@ -277,6 +300,8 @@ def call(method, arguments, options):
         return dataclasses.asdict(worker.status())
     if method in ("ready", "stop"):
         return getattr(worker, method)(*arguments)
+    if method == "work_batch":
+        arguments.append(handle_batch_async if ASYNC else handle_batch)
     if method in ("work", "worker"):
         context.set("of work()")
         arguments.append(handle_async if ASYNC else handle)
@@ -294,7 +319,8 @@ async def answer(number, *request):
         report(id=number, value=runs_of(value) if request[0].endswith("_many") else value)
     except Exception as error:
         report(id=number, error=type(error).__name__, message=str(error),
-               code=getattr(error, "code", None), dedup_id=getattr(error, "dedup_id", None))
+               reason=getattr(error, "reason", None), code=getattr(error, "code", None),
+               dedup_id=getattr(error, "dedup_id", None))
 
 
 async def main():

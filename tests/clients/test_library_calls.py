@@ -161,7 +161,7 @@ class Calls:
             f"listener {port} 127.0.0.1", f"certfile {folder}/node1.crt",
             f"keyfile {folder}/node1.key"]))
         client, url, ca = self.driver(), f"mqtts://127.0.0.1:{port}", folder + "/ca.crt"
-        for path in folder + "/missing.crt", __file__:
+        for path in folder + "/missing.crt", __file__, folder + "/node1.key":
             self.assert_error(client.answer("connect", url, tls=path), BAD_ARGUMENT, path)
         for wrong in 5, [ca]:
             self.assert_error(client.answer("connect", url, tls=wrong), BAD_ARGUMENT, "tls")

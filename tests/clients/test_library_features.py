@@ -91,17 +91,6 @@ class Features:
         values = [2 ** 53 - 1, 2 ** 53 + 1, -2 ** 63, f'\\" {2 ** 60}', 0.1234567890123456]
         payload = json.dumps([[["text", value] for value in values]])
         client.call("work", self.topic)
-        if self.library == NODE:
-            reader.publish(self.topic, json.dumps([[], values[0], *values[3:]]), qos=1)
-            client.expect(ended=self.topic)
-            self.assertEqual(client.errors(), "")
-            for _ in range(2):
-                reader.publish(self.topic, payload, qos=1)
-            client.expect(3, ended=self.topic)
-            client.call("close")
-            self.assertEqual(client.errors().count("job.data rounds an integer"), 1)
-            client = self.connect(decode=True)
-            client.call("work", self.topic)
         reader.publish(self.topic, payload, qos=1)
         self.assertEqual(client.expect(ended=self.topic)["results"], list(map(str, values)))
         self.assertEqual(client.errors(), "")

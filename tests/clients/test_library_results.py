@@ -297,23 +297,21 @@ class Results(Basics):
 class GuideTest(LibraryCase):
     def test_the_examples(self):
         guide = (libraries.ROOT / "docs/guides/results.md").read_text()
-        first, second = re.findall(r"```python\n(.*?)```", guide, re.S)
+        first, = re.findall(r"```python\n(.*?)```", guide, re.S)
         program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "guide.py")
         program.write_text("\n".join([
-            "from avocet_client import Client, PermanentError",
+            "from avocet_client import Client, JobFailedError, PermanentError",
             f"avocet = Client({libraries.urls(self.node)})",
-            "render, send = max, lambda invoice: {1} if invoice == 2 else 1 // invoice",
-            first.replace("10s", "60s"), second,
+            "def render(report, page):",
+            "    if report == 0: raise PermanentError('empty')",
+            first.replace("10s", "60s"),
             "print(avocet.result('progress/reports/42').data)",
-            "avocet.work('invoices', send_invoice, attempts=2, backoff=0)",
-            "for invoice in 1, 0, 2:",
-            "    avocet.enqueue('invoices', invoice)",
-            "    print(*avocet.result(f'results/invoices/{invoice}', wait='60s').data)",
+            first[first.index("avocet.enqueue"):].replace("10s", "60s").replace(", 42", ", 0"),
             "avocet.close()"]))
         with libraries.start(program, stderr=subprocess.DEVNULL) as process:
             self.assertEqual(process.stdout.read().splitlines(),
-                             ["{'pages': 3}", "{'page': 3}", "number", "error", "error"])
-        self.wait_for_group("invoices", dead_letters_stored=2, unfinished=0)
+                             ["{'pages': 3}", "{'page': 3}", "rejected PermanentError: empty"])
+        self.wait_for_group("reports", dead_letters_stored=1, unfinished=0)
 
 
 class NodeTest(Results, LibraryCase):

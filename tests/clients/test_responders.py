@@ -78,7 +78,7 @@ class ResponderTest(unittest.TestCase):
             self.assertEqual(self.ask(topic, [[["reply", {"price": 7}]]]), {"price": 7})
             consumer.expect(ended=topic, results=[True])
 
-    def test_job_reply_does_not_work_under_a_mount_point(self):
+    def test_job_reply_works_under_a_mount_point(self):
         port, = free_ports(1)
         node, = self.enterContext(Cluster(1, options=[
             f"listener {port} 127.0.0.1", "mount_point team/"])).nodes
@@ -91,9 +91,10 @@ class ResponderTest(unittest.TestCase):
                 "topic": "team/" + topic, "payload": [[["reply", 7]]],
                 "response_topic": "team/replies/web", "timeout": 60})
             self.addCleanup(caller.close)
-            consumer.expect(ended=topic, results=[False])
+            self.assertEqual(caller.result()[1]["payload"], "7")
+            consumer.expect(ended=topic, results=[True])
 
-    def test_a_reply_with_job_ack_arrives_and_is_also_a_dead_letter(self):
+    def test_a_reply_with_job_ack_arrives_and_is_no_dead_letter(self):
         device = mqtt.Client(self.far.mqtt, version=5, timeout=60)
         self.addCleanup(device.close)
         device.subscribe("$queue/steps", 1,
@@ -107,15 +108,17 @@ class ResponderTest(unittest.TestCase):
                        mqtt.text("job-ack") + job_id[:2 + job_id[1]])
         self.assertEqual(caller.result()[1]["payload"], "7")
         _, letters = self.node.api("/api/v5/mqtt/delayed/unmatched")
-        self.assertEqual([letter["topic"] for letter in letters["data"]], ["replies/step"])
+        self.assertEqual(letters["data"], [])
 
-    def test_a_time_out_points_to_the_dead_letters(self):
-        self.addCleanup(responder(self.far, "$queue/failing", 1).close)
+    def test_a_call_ends_with_the_error_of_a_job_on_another_node(self):
+        consumer = Driver(*PYTHON)
+        self.addCleanup(consumer.kill)
+        consumer.call("connect", libraries.urls(self.far))
+        consumer.call("work", "failing", attempts=2, backoff=0)
         status, answer = self.node.api("/api/v5/request", "POST", {
-            "topic": "failing", "payload": "", "response_topic": "replies/web", "timeout": 1,
-        }, 90, self.key)
-        self.assertEqual(status, 504)
-        self.assertTrue(answer["message"].endswith("see its queue's dead letters"), answer)
+            "topic": "failing", "payload": [[["throw", "first"]], [["throw", "second"]]],
+            "response_topic": "replies/web", "timeout": 60}, 90, self.key)
+        self.assertEqual((status, answer["error"]), (424, "TimeoutError: second"))
 
     def test_unanswered_calls_do_not_count_as_topic_filters(self):
         device, calls = responder(self.far, "silent"), 10

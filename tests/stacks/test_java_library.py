@@ -3,6 +3,7 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
+from clients.test_library_answers import Answers
 from clients.test_library_application import Application
 from clients.test_library_calls import Calls
 from clients.test_library_features import Features
@@ -60,6 +61,24 @@ class InterruptionsTest(Interruptions, LibraryCase):
 @tier.deep_only
 class RepliesTest(Replies, LibraryCase):
     library = JAVA
+
+
+class AnswersTest(Answers, LibraryCase):
+    library = JAVA
+
+    def test_a_missing_number_is_not_read_as_zero(self):
+        self.client.call("work", self.topic)
+        self.ask([["keep_result", {"amount_cents": 1999}]])
+        self.assert_error(self.client.answer("read_amount", self.result), "AvocetError",
+                          "lacks [amountCents]")
+        self.ask([["keep_result", {"amountCents": 1999, "unknown": 1}]])
+        self.assertEqual(self.client.call("read_amount", self.result), {"amountCents": 1999})
+
+    @tier.deep_only
+    def test_8000_calls_succeed_50_ms_from_the_node(self):
+        client = self.connect(self.proxy(delay_s=0.025))
+        topics = [f"{self.result}/{number}" for number in range(8000)]
+        self.assertEqual(client.call("results", topics), [None] * 8000)
 
 
 class BasicResultsTest(Basics, LibraryCase):

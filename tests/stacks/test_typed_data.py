@@ -38,7 +38,7 @@ else:
 """
 NODE = """
 const [library, payload] = process.argv.slice(1);
-const { createJob, decodeBigInts } = require(library);
+const { createJob } = require(library);
 const at = new Date('2027-01-02T18:20:12.260Z');
 const sample = {
   at, offset: at, zoned: at, local: '2027-01-02T19:20:12.26', day: '2027-01-02',
@@ -47,7 +47,7 @@ const sample = {
   state: 'PAID',
 };
 if (payload) {
-  const { data } = createJob('orders', Buffer.from(payload), { decode: decodeBigInts });
+  const { data } = createJob('orders', Buffer.from(payload));
   const differs = ([key, value]) =>
     sample[key] === at ? Date.parse(value) !== at.getTime() : value !== sample[key];
   console.log(JSON.stringify(Object.fromEntries(Object.entries(data).filter(differs))));

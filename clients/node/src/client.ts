@@ -3,20 +3,21 @@ import type { ConnectionOptions } from 'node:tls';
 import type { IClientOptions } from 'mqtt';
 import { Batch, type Call } from './batch';
 import { type Answer, Code } from './connection';
-import { Consumer, GRACE_MS } from './consumer';
+import { Consumer, GRACE_MS, WORK_OPTIONS } from './consumer';
 import { AvocetError, UnavailableError } from './errors';
-import type { Handler, Hook } from './job';
+import type { BatchHandler, Handler, Hook } from './job';
 import type { Settings } from './link';
 import { Publisher } from './publisher';
 import { isInOnError, reporter } from './reporter';
 import { Results, type StoredResult } from './results';
 import { tlsOptions } from './trust';
 import {
-  checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkTopic, type Codec,
-  type Credentials, type Duration, integer, milliseconds, type Properties, text, toPayload,
+  checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkResultTopic,
+  checkTopic, type Codec, type Credentials, type Duration, expirySeconds, integer, milliseconds,
+  type Properties, text, toPayload,
 } from './values';
 import { endsWithin } from './waiting';
-import type { Worker, WorkOptions } from './worker';
+import type { BatchOptions, Worker, WorkOptions } from './worker';
 
 export interface ConnectOptions extends Codec {
   username?: string;
@@ -48,8 +49,15 @@ export interface MessageOptions {
   dedupId?: string;
 }
 
-export interface EnqueueOptions extends MessageOptions {
+export interface PublishOptions extends MessageOptions {
+  /** The message is dropped if it has to wait for longer in the cluster. At least a second. */
+  expiry?: Duration;
+}
+
+export interface EnqueueOptions extends PublishOptions {
   delay?: Duration;
+  /** The topic on which result() gets the job's result or its failure. The old value goes. */
+  result?: string;
 }
 
 /** Give one of `delay`, `at` and `cron`. */
@@ -92,6 +100,8 @@ export interface ClientStatus {
 
 /** 'duplicate' is a success too: an earlier call, or an earlier try of this one, took effect. */
 export type Outcome = 'accepted' | 'duplicate';
+/** No session, queue or subscriber has got an 'unmatched' message. */
+export type PublishOutcome = Outcome | 'unmatched';
 export type TimeoutState = 'fired' | 'cancelled' | 'settled' | 'unknown';
 export type ScheduleState = 'pending' | TimeoutState;
 export type SettleState = Outcome | ScheduleState;
@@ -234,16 +244,34 @@ export class Client {
   }
 
   #enqueueCall(topic: string, data: unknown, options: EnqueueOptions): Call<Outcome> {
-    checkOptions(options, 'delay', ...MESSAGE_OPTIONS);
+    checkOptions(options, 'delay', 'result', 'expiry', ...MESSAGE_OPTIONS);
     const delayMs = milliseconds('delay', options.delay ?? 0, 0, DELAY_MAX_MS);
     const prefix = delayMs > 0 ? `$delayed/${delayMs}ms/` : '';
     const payload = toPayload(data, this.#settings.codec);
     const properties = propertiesOf(options);
     if (!prefix) properties['job-required'] = 'true';
+    const { result } = options;
+    if (result !== undefined) properties['job-result-topic'] = checkResultTopic(result);
+    const expiryS = expirySeconds(options.expiry);
     return {
-      message: { topic: prefix + checkTopic(topic), payload, properties },
+      message: { topic: prefix + checkTopic(topic), payload, properties, expiryS },
       interpret: options.dedupId ? outcomeOf : accepted,
     };
+  }
+
+  /** Sends a message to all subscribers, such as a device's session. It needs no group. */
+  async publish<T = unknown>(
+    topic: string, data?: T, options: PublishOptions = {},
+  ): Promise<PublishOutcome> {
+    checkOptions(options, 'expiry', ...MESSAGE_OPTIONS);
+    const answer = await this.#publisher.send({
+      topic: checkTopic(topic),
+      payload: toPayload(data, this.#settings.codec),
+      properties: propertiesOf(options),
+      expiryS: expirySeconds(options.expiry),
+    });
+    if (answer.code === Code.NoMatch) return 'unmatched';
+    return options.dedupId ? outcomeOf(answer) : 'accepted';
   }
 
   /**
@@ -351,15 +379,19 @@ export class Client {
 
   /**
    * Returns what a job has kept on this topic, or waits for it, or returns undefined. It never
-   * returns undefined for a value that was kept before the call, and has not expired.
+   * returns undefined for a value that was kept before the call, and has not expired. It throws
+   * JobFailedError if the job that names this topic has ended without a result.
    */
-  async result<T = unknown>(
+  result<T = unknown>(
     topic: string, options: { wait?: Duration } = {},
   ): Promise<StoredResult<T> | undefined> {
-    if (typeof options !== 'object') throw new TypeError("give the wait as { wait: '10s' }");
-    checkOptions(options, 'wait');
-    const waitMs = milliseconds('wait', options.wait ?? 0, 0, WAIT_MAX_MS);
-    return await this.#results.read(checkTopic(topic), waitMs) as StoredResult<T> | undefined;
+    return new Promise((resolve, reject) => { // a waiting async function takes much more memory
+      if (typeof options !== 'object') throw new TypeError("give the wait as { wait: '10s' }");
+      checkOptions(options, 'wait');
+      const waitMs = milliseconds('wait', options.wait ?? 0, 0, WAIT_MAX_MS);
+      this.#results.read(
+        checkTopic(topic), waitMs, resolve as (result?: StoredResult) => void, reject);
+    });
   }
 
   /**
@@ -369,7 +401,26 @@ export class Client {
   async work<T = unknown>(
     filter: string | readonly string[], handler: Handler<T>, options: WorkOptions = {},
   ): Promise<void> {
-    const worker = this.#startWorker(filter, handler as Handler, options, false);
+    await this.#join(this.#startWorker(filter, handler as Handler, options, false));
+  }
+
+  /**
+   * Like work(), but the handler gets an array of up to `size` jobs, one array at a time. It starts
+   * when the array is full, or its first job has waited for `wait`. If it throws, it runs again for
+   * each half, so only a job that fails alone uses an attempt. RetryError and `timeLimit` fail the
+   * whole array.
+   */
+  async workBatch<T = unknown>(
+    filter: string | readonly string[], handler: BatchHandler<T>, options: BatchOptions = {},
+  ): Promise<void> {
+    checkOptions(options, 'size', 'wait', ...WORK_OPTIONS);
+    const { size = 100, wait = '1s', ...common } = options;
+    await this.#join(this.#startWorker(
+      filter, handler as BatchHandler, { ...common, concurrency: integer('size', size, 1, 1024) },
+      false, milliseconds('wait', wait, 0, WAIT_MAX_MS)));
+  }
+
+  async #join(worker: Consumer): Promise<void> {
     try {
       await worker.ready();
     } catch (error) {
@@ -440,12 +491,14 @@ export class Client {
   }
 
   #startWorker(
-    filter: string | readonly string[], handler: Handler, options: WorkOptions, background: boolean,
+    filter: string | readonly string[], handler: Handler | BatchHandler, options: WorkOptions,
+    background: boolean, batchWaitMs?: number,
   ): Consumer {
     if (this.#failure) throw new UnavailableError(this.#failure.message);
     if (this.#closing) throw new UnavailableError('the client is closed');
     const worker: Consumer = new Consumer(
-      this.#settings, filter, handler, options, background, () => this.#workers.delete(worker));
+      this.#settings, filter, handler, options, background, () => this.#workers.delete(worker),
+      batchWaitMs);
     this.#workers.add(worker);
     this.#stopTimeoutMs = Math.max(worker.stopTimeoutMs ?? Infinity, this.#stopTimeoutMs ?? 0);
     return worker;

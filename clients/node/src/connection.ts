@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import * as mqtt from 'mqtt';
 import { RefusedError } from './errors';
 import { Input, type Pair } from './input';
-import { Output } from './output';
+import { Output, userPropertiesOf } from './output';
 import { dial, type Route } from './route';
 import { BROKER_PROPERTIES } from './values';
 
@@ -28,6 +28,8 @@ export interface Message {
   correlation?: string;
   /** If set, it is retained for so many seconds. */
   keepS?: number;
+  /** If set, no receiver gets it after so many seconds. */
+  expiryS?: number;
 }
 
 /** Its `properties` lack those of the broker. At QoS 0, it has neither of the ids. */
@@ -38,7 +40,11 @@ export interface Received extends Message {
   /** The group's limit, where 0 is none. An older broker does not state it. */
   maxDeliveries?: number;
   dueMs?: number;
+  /** These two lack the listener's mount point. */
   responseTopic?: string;
+  resultTopic?: string;
+  /** Why a job has ended without the result that belongs on this topic. */
+  failure?: string;
   /** Whether a subscription with a Subscription Identifier has brought it. */
   isMarked?: boolean;
   /** The job id and a mark of the message: a restored cluster uses job ids again. */
@@ -92,8 +98,11 @@ function answerOf(code = 0, properties?: AnswerProperties): Answer {
 }
 
 function receivedOf(
-  { topic, payload, qos, messageId, properties }: mqtt.IPublishPacket, pairs: Pair[] = [],
+  { topic, payload, qos, messageId, properties }: mqtt.IPublishPacket, mountPoint: string,
+  pairs: Pair[] = [],
 ): Received {
+  const unmounted = (full?: string) =>
+    full?.startsWith(mountPoint) ? full.slice(mountPoint.length) : full;
   const all = properties?.userProperties ?? {};
   const trusted = qos > 0 ? all : {};
   const jobId = trusted['job-id']?.toString();
@@ -111,7 +120,9 @@ function receivedOf(
     attempt,
     maxDeliveries: limit && Number(limit[1]),
     dueMs: trusted['job-due'] ? Number(trusted['job-due']) : undefined,
-    responseTopic: properties?.responseTopic,
+    responseTopic: unmounted(properties?.responseTopic),
+    resultTopic: unmounted(trusted['job-result-topic']?.toString()),
+    failure: all['job-failure']?.toString(),
     correlation: properties?.correlationData?.toString('latin1'),
     isMarked: properties?.subscriptionIdentifier !== undefined,
     identity: jobId ? `${jobId}/${mark}` : randomUUID(),
@@ -124,12 +135,18 @@ export const lacksQuorum = ({ code, reason }: Answer) =>
 export const lacksSpace = ({ code, reason }: Answer) =>
   code === Code.Quota && !reason.includes('message_size_limit');
 
+/** Whether every repeat of the message would be refused too. */
+export const isFinalRefusal = (answer: Answer) => answer.code === Code.Quota ? !lacksSpace(answer)
+  : [Code.TopicInvalid, Code.TooLarge, Code.RetainUnavailable].includes(answer.code);
+
 export const refusal = (what: string, answer: Answer) =>
   new RefusedError(`${what} was refused: ${answer.reason}`, answer.code);
 
 /** An upper bound of the size of its PUBLISH packet. */
-export function sizeOf({ topic, payload, properties, correlation, keepS }: Message): number {
-  let bytes = 16 + payload.length + Buffer.byteLength(topic) + (keepS ? 5 : 0);
+export function sizeOf(message: Message): number {
+  const { topic, payload, correlation, expiryS } = message;
+  const properties = userPropertiesOf(message);
+  let bytes = 16 + payload.length + Buffer.byteLength(topic) + (expiryS ? 5 : 0);
   if (correlation !== undefined) bytes += 3 + correlation.length;
   for (const name in properties) {
     bytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
@@ -158,6 +175,7 @@ export class Connection {
   #window = 0;
   #maxPacketSize = Infinity;
   #canRetain = true;
+  #mountPoint = '';
   #resolveEnded!: (error: Error) => void;
   #pinger?: NodeJS.Timeout;
   #unansweredPings = 0;
@@ -282,7 +300,7 @@ export class Connection {
       case 'pingresp':
         return this.#client.reschedulePing(true); // a node's keep alive can be as short as 1 s
       case 'publish':
-        return this.onMessage?.(receivedOf(packet, pairs));
+        return this.onMessage?.(receivedOf(packet, this.#mountPoint, pairs));
       case 'puback':
         return this.#answer(packet.messageId, answerOf(packet.reasonCode, packet.properties));
       case 'suback':
@@ -306,6 +324,7 @@ export class Connection {
       return this.drop(new Error('it is not Avocet, or its version is too old'));
     }
     this.beganWithoutQuorum = answer.properties['job-quorum'] === 'false';
+    this.#mountPoint = answer.properties['job-mount-point']?.toString() ?? '';
     this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
     this.#canRetain = properties?.retainAvailable ?? true;

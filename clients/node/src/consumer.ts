@@ -1,12 +1,13 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { Claims } from './claims';
+import { Collector } from './collector';
 import { Code, MAX_DELIVERIES, type Received, refusal } from './connection';
 import { Delivery, jobsToReport } from './delivery';
 import { AvocetError, JobError, RetryError } from './errors';
 import { RetryPolicy } from './failure';
 import { Inheritance } from './inheritance';
-import type { Handler, Hook } from './job';
+import type { BatchHandler, Handler, Hook } from './job';
 import { Link, type Settings } from './link';
 import { QOS0_BYTES_MAX } from './relay';
 import { RemoteConnection } from './remote';
@@ -20,12 +21,25 @@ import type { Worker, WorkerStatus, WorkOptions } from './worker';
 const HUNG_AFTER_MS = 300_000;
 /** For a handler to obey its signal, and after a stop's deadline also for the DISCONNECT. */
 export const GRACE_MS = 500;
+/** Those that work() and workBatch() share. */
+export const WORK_OPTIONS = [
+  'timeLimit', 'group', 'stopTimeout', 'attempts', 'backoff', 'shareConnections', 'replyPrefix',
+] as const;
 const TIMER_MAX_MS = 24 * 86_400_000;
 
 const callingJob = new AsyncLocalStorage<Delivery>();
 
 const nameOf = ({ topic, attempt }: Delivery) => `attempt ${attempt} of a job on ${topic}`;
 const shellQuoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
+
+function abandonAll(jobs: Delivery[], why: string): AvocetError {
+  const error = new AvocetError(why);
+  for (const job of jobs) {
+    void job.end();
+    job.abandon(error);
+  }
+  return error;
+}
 
 /** The handler's error fails the job even if the hook ignores it, or forgets to await it. */
 function withHook(handler: Handler, around: Hook): (job: Delivery) => unknown {
@@ -53,7 +67,9 @@ export class Consumer implements Worker {
   readonly #link: Link<RemoteConnection>;
   readonly #subscriptions: string[];
   readonly #filters: string[];
-  readonly #handler: (job: Delivery) => unknown;
+  readonly #handler: Handler | BatchHandler;
+  /** Only if the handler takes batches. */
+  readonly #collector?: Collector;
   /** Of the call that has started the worker. Each job gets a copy. */
   readonly #context = new AsyncResource('AvocetWorker');
   readonly #inheritance: Inheritance;
@@ -61,6 +77,8 @@ export class Consumer implements Worker {
   /** The subscriptions whose low max_deliveries was reported. */
   readonly #limited = new Set<string>();
   readonly #concurrency: number;
+  /** How many calls of the handler run at a time. */
+  readonly #handlers: number;
   readonly #limitMs: number;
   readonly #replyPrefix: string;
   readonly #waiting = new Set<Delivery>();
@@ -89,28 +107,32 @@ export class Consumer implements Worker {
   constructor(
     private readonly settings: Settings,
     filters: string | readonly string[],
-    handler: Handler,
+    handler: Handler | BatchHandler,
     options: WorkOptions,
     background: boolean,
     private readonly onStopped: () => void,
+    batchWaitMs?: number,
   ) {
-    checkOptions(options, 'concurrency', 'timeLimit', 'group', 'stopTimeout', 'attempts',
-      'backoff', 'shareConnections', 'replyPrefix');
+    checkOptions(options, 'concurrency', ...WORK_OPTIONS);
     if (typeof handler !== 'function') throw new TypeError('the handler must be a function');
     const { concurrency = 1, timeLimit = '30m', group, stopTimeout } = options;
     const prefix = group === undefined ? '$queue' : `$share/${text('group', group, 256, /[/+#]/)}`;
     this.#filters = [filters].flat().map(checkFilter);
     this.#subscriptions = this.#filters.map((filter) => `${prefix}/${filter}`);
     if (this.#subscriptions.length === 0) throw new TypeError('work() needs at least one filter');
-    this.#handler = settings.around ? withHook(handler, settings.around) : handler;
+    this.#handler = handler;
     this.#concurrency = integer('concurrency', concurrency, 1, 1024);
+    this.#handlers = batchWaitMs === undefined ? concurrency : 1;
+    if (batchWaitMs !== undefined) {
+      this.#collector = new Collector(concurrency, batchWaitMs, (jobs) => this.#invoke(jobs));
+    }
     this.#limitMs = milliseconds('timeLimit', timeLimit, 1, TIMER_MAX_MS);
     if (stopTimeout !== undefined) {
       this.stopTimeoutMs = milliseconds('stopTimeout', stopTimeout, 0, TIMER_MAX_MS);
     }
     const { shareConnections: isShared = false } = options;
     if (typeof isShared !== 'boolean') throw new TypeError('shareConnections must be a boolean');
-    this.#inheritance = new Inheritance(concurrency, isShared, (message) => settings.report(
+    this.#inheritance = new Inheritance(this.#handlers, isShared, (message) => settings.report(
       new AvocetError(`the worker of ${this.#subscriptions.join(', ')} ${message}`)));
     this.#replyPrefix = checkReplyPrefix(options.replyPrefix ?? 'replies/');
     this.#retries = new RetryPolicy(options);
@@ -135,7 +157,7 @@ export class Consumer implements Worker {
     if (this.#phase === 'stopped') return { state: 'stopped', running };
     if (this.#phase !== 'open') return { state: 'stopping', running };
     if (!current) return { state: isRefused ? 'refused' : 'connecting', running, problem };
-    if (this.#overdue <= this.#concurrency && this.#lostJobs.length < this.#concurrency) {
+    if (this.#overdue <= this.#handlers && this.#lostJobs.length < this.#concurrency) {
       return { state: 'working', running };
     }
     return { state: 'paused', running, problem: 'handlers that were told to stop are running' };
@@ -172,11 +194,13 @@ export class Consumer implements Worker {
     this.#link.stop(reason);
     this.#latest?.drop(reason);
     for (const job of this.#active.values()) job.lose(reason);
+    this.#collector?.stopWaiting();
     this.#deadline.wakeAll();
   }
 
   async #close(): Promise<void> {
     this.#phase = 'stopping';
+    this.#collector?.stopWaiting();
     const drained = this.#drain();
     await Promise.race([drained, this.#deadline.wait().then(() => this.#expire(drained))]);
     this.#phase = 'stopped';
@@ -274,7 +298,7 @@ export class Consumer implements Worker {
 
   /** The job-concurrency to subscribe with, or 0 to leave. `current` is the present one. */
   #wantedJobs(current: number): number {
-    if (this.#phase !== 'open' || this.#overdue > this.#concurrency) {
+    if (this.#phase !== 'open' || this.#overdue > this.#handlers) {
       const { length } = this.#claims.awaited; // it subscribes only to get these back
       return length && Math.max(length, current);
     }
@@ -410,32 +434,40 @@ export class Consumer implements Worker {
     }
   }
 
-  async #callHandler(job: Delivery): Promise<void> {
+  #callHandler(job: Delivery): Promise<void> {
     if (job.attempt > this.#retries.attempts) {
       throw new AvocetError(`the job has used its ${this.#retries.attempts} attempts`);
     }
-    if (this.#inTime + this.#overdue >= 2 * this.#concurrency) { // it came before the UNSUBACK
+    return this.#collector?.add(job) ?? this.#invoke([job]);
+  }
+
+  /** The first job has the hook and the async context. */
+  async #invoke(jobs: Delivery[]): Promise<void> {
+    if (this.#inTime + this.#overdue >= 2 * this.#handlers) { // it came before the UNSUBACK
       await this.#watchClaims(); // leave first, or each failure would bring the next job
-      throw new AvocetError('too many handlers are running past their time limit');
+      throw abandonAll(jobs, 'too many handlers are running past their time limit');
     }
+    const [job] = jobs;
+    const { around } = this.settings;
+    const plain = this.#collector
+      ? () => (this.#handler as BatchHandler)([...jobs]) : this.#handler as Handler;
+    const handler = around ? withHook(plain, around) : plain;
     this.#inTime++;
     try {
       const running = Promise.resolve(this.#context.runInAsyncScope(() => this.#inheritance.run(
-        () => callingJob.run(job, () => job.enter(() => this.#handler(job))))));
+        () => callingJob.run(job, () => job.enter(() => handler(job))))));
       if (await endsWithin(running, this.#limitMs, false)) return;
       this.#watchOverdue(running).catch(this.settings.fail);
     } finally {
       this.#inTime--;
     }
-    const error = new AvocetError(`the job exceeded its time limit of ${this.#limitMs} ms`);
-    void job.end();
-    job.abandon(error);
+    const error = abandonAll(jobs, `the job exceeded its time limit of ${this.#limitMs} ms`);
     await this.#updateMembership(); // before the failure report makes room for another job
     throw error;
   }
 
   async #watchOverdue(running: Promise<unknown>): Promise<void> {
-    if (this.#overdue++ === this.#concurrency) {
+    if (this.#overdue++ === this.#handlers) {
       this.settings.report(new AvocetError(`the worker of ${this.#subscriptions.join(', ')} ` +
         `pauses: ${this.#overdue} handlers are running past their time limit`));
     }

@@ -1,22 +1,18 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
-  type Answer, Code, lacksQuorum, lacksSpace, type Message, type Received, refusal,
+  type Answer, Code, isFinalRefusal, lacksQuorum, lacksSpace, type Message, type Received, refusal,
 } from './connection';
 import { AvocetError, UnavailableError, UnknownOutcomeError } from './errors';
 import type { Failure } from './failure';
-import { BaseJob, type Result } from './job';
+import { BaseJob } from './job';
 import type { Settings } from './link';
 import { footprintOf } from './relay';
 import type { RemoteConnection } from './remote';
 import { checkTopic } from './values';
 import { Waiters } from './waiting';
 
-const ROUNDING_WARNING_INTERVAL_MS = 60_000;
 const RESULT_RETRY_MS = 1000;
-
-/** When each client has last warned of a rounded integer. */
-const roundingWarningsMs = new WeakMap<Settings, number>();
 
 /** A job that the broker has sent. When its connection ends, it is either rebound or lost. */
 export class Delivery extends BaseJob {
@@ -49,6 +45,7 @@ export class Delivery extends BaseJob {
     super(topic, payload, properties, jobId, attempt, settings.codec);
     const { identity, maxDeliveries, dueMs } = message;
     if (dueMs !== undefined) this.due = new Date(dueMs);
+    this.resultTopic = message.resultTopic;
     if (!jobId) this.isLastAttempt = true;
     else if (maxDeliveries !== undefined) {
       this.isLastAttempt = maxDeliveries > 0 && attempt >= maxDeliveries;
@@ -77,6 +74,10 @@ export class Delivery extends BaseJob {
   get mayBeSpared(): boolean {
     const attempt = this.#boundAttempt;
     return attempt > 1 && attempt === (this.#maxDeliveries ?? attempt);
+  }
+
+  get isAbandoned(): boolean {
+    return this.#abandoned?.signal.aborted ?? false;
   }
 
   get signal(): AbortSignal {
@@ -154,6 +155,7 @@ export class Delivery extends BaseJob {
     this.#hasFailed = true;
     if (await this.end()?.then(() => true, () => false) || !this.id) return;
     const failure = this.inContext(assess);
+    failure.isFinal ||= this.isResultUnstorable;
     const report = this.#reportOf(failure);
     let answer = await this.#send(report);
     if ([Code.TooLarge, Code.Quota].includes(answer.code)) {
@@ -168,10 +170,10 @@ export class Delivery extends BaseJob {
   }
 
   protected async publish(
-    { topic, properties: own }: Result, payload: Buffer, keepS?: number,
+    { topic, payload, properties: own, keepS, expiryS }: Message,
   ): Promise<boolean> {
     const properties = { ...own, ...this.id && { 'job-ack': this.id } };
-    const message = { topic, payload, properties, keepS };
+    const message = { topic, payload, properties, keepS, expiryS };
     let answer = await this.#send(message);
     if (lacksSpace(answer)) {
       this.warn(`the result of a job on ${this.topic} waits for space: ${answer.reason}`);
@@ -181,13 +183,14 @@ export class Delivery extends BaseJob {
       await sleep(RESULT_RETRY_MS);
       answer = await this.#send(message);
     }
+    if (isFinalRefusal(answer)) this.isResultUnstorable = this.isLastAttempt = true;
     if (answer.code > Code.Failure) throw refusal(topic, answer);
     return answer.code !== Code.Failure;
   }
 
   protected publishProgress(topic: string, payload: Buffer, keepS: number): Promise<boolean> {
     const properties = { ...this.id && { 'if-job-unfinished': this.id } };
-    const sent = this.#sendProgress({ topic, payload, properties, keepS });
+    const sent = this.#sendProgress({ topic, payload, properties, keepS, expiryS: keepS });
     const ended = sent.catch(() => false);
     this.replied = this.replied?.then(() => ended) ?? ended;
     return sent;
@@ -227,13 +230,6 @@ export class Delivery extends BaseJob {
 
   protected warn(message: string): void {
     this.#settings.report(new AvocetError(message));
-  }
-
-  protected override warnOfRounding(message: string): void {
-    const lastMs = roundingWarningsMs.get(this.#settings) ?? -Infinity;
-    if (performance.now() - lastMs < ROUNDING_WARNING_INTERVAL_MS) return;
-    roundingWarningsMs.set(this.#settings, performance.now());
-    this.warn(message);
   }
 
   #reportOf({ text, frames, isFinal, delayMs }: Failure): Message {

@@ -24,6 +24,14 @@ export class UnknownOutcomeError extends AvocetError {
   }
 }
 
+/** The job that result() asks for has ended without a result. */
+export class JobFailedError extends AvocetError {
+  /** `reason` is the broker's, such as 'max_deliveries'. `error` is the job's last one, or ''. */
+  constructor(message: string, readonly reason: string, readonly error: string) {
+    super(message);
+  }
+}
+
 /** What `onError` gets for a job that has failed or was abandoned. `cause` is the job's error. */
 export class JobError extends AvocetError {
   readonly job: { readonly id?: string; readonly topic: string; readonly attempt: number };

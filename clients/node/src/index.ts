@@ -2,12 +2,15 @@
 export { connect } from './client';
 export type {
   Client, ClientState, ClientStatus, ConnectOptions, EnqueueItem, EnqueueOptions, MessageOptions,
-  Outcome, ScheduleItem, ScheduleOptions, ScheduleState, SettleState, TimeoutState,
+  Outcome, PublishOptions, PublishOutcome, ScheduleItem, ScheduleOptions, ScheduleState,
+  SettleState, TimeoutState,
 } from './client';
 export * from './errors';
 export { createJob } from './job';
-export type { CompleteOptions, Handler, Hook, Job, JobOptions, Result } from './job';
+export type { BatchHandler, CompleteOptions, Handler, Hook, Job, JobOptions, Result } from './job';
 export { decodeBigInts } from './json';
 export type { StoredResult } from './results';
 export type { Codec, Credentials, Duration, Properties } from './values';
-export type { Backoff, Worker, WorkerState, WorkerStatus, WorkOptions } from './worker';
+export type {
+  Backoff, BatchOptions, Worker, WorkerState, WorkerStatus, WorkOptions,
+} from './worker';

@@ -1,8 +1,9 @@
+import type { Message } from './connection';
 import { AvocetError, PermanentError } from './errors';
-import { hasLargeInteger } from './json';
+import { decodeBigInts } from './json';
 import {
-  checkCodec, checkOptions, checkProperties, checkTopic, type Codec, type Duration, keepSeconds,
-  type Properties, toPayload,
+  checkCodec, checkOptions, checkProperties, checkTopic, type Codec, type Duration,
+  expirySeconds, keepSeconds, type Properties, toPayload,
 } from './values';
 
 export interface Job<T = unknown> {
@@ -22,10 +23,20 @@ export interface Job<T = unknown> {
   readonly due?: Date;
   /** Aborted at the time limit, at a stop's deadline, or if a reconnect loses the job. */
   readonly signal: AbortSignal;
+  /** Where its producer reads the result. */
+  readonly resultTopic?: string;
   /** The arguments of complete(), once the handler has called it. */
   readonly result?: Result;
   /** Completes the job and publishes a result in one step. False if it was finished before. */
   complete(topic: string, data?: unknown, options?: CompleteOptions): Promise<boolean>;
+  /**
+   * `keepResult(data?: unknown, options?: { keep?: Duration, properties?: Properties }):
+   * Promise<boolean>`
+   *
+   * complete() on `resultTopic`, with a `keep` of an hour by default. If the job has no such topic,
+   * it does nothing and is false. For its type, see `reply`.
+   */
+  keepResult?: any; // eslint-disable-line @typescript-eslint/no-explicit-any
   /**
    * `progress(topic: string, data?: unknown, options?: { keep?: Duration }): Promise<boolean>`
    *
@@ -53,6 +64,8 @@ export interface CompleteOptions {
   properties?: Properties;
   /** How long the client's result() can read the result; at least a second. */
   keep?: Duration;
+  /** How long it may wait in a queue or a session. It also limits `keep`. */
+  expiry?: Duration;
 }
 
 export interface Result {
@@ -67,10 +80,12 @@ export interface JobOptions extends Codec {
   attempt?: number;
   isLastAttempt?: boolean;
   due?: Date;
+  resultTopic?: string;
   signal?: AbortSignal;
 }
 
 export type Handler<T = unknown> = (job: Job<T>) => unknown;
+export type BatchHandler<T = unknown> = (jobs: Job<T>[]) => unknown;
 
 /** Runs around each handler. `run` calls the handler, and rejects with its error. */
 export type Hook = (job: Job, run: () => Promise<unknown>) => unknown;
@@ -83,7 +98,10 @@ export abstract class BaseJob implements Job {
   abstract readonly signal: AbortSignal;
   isLastAttempt?: boolean;
   due?: Date;
+  resultTopic?: string;
   result?: Result;
+  /** So another attempt would only repeat the work. */
+  protected isResultUnstorable = false;
   readonly #codec: Codec;
   #data: unknown;
   #completion?: Promise<boolean>;
@@ -104,7 +122,7 @@ export abstract class BaseJob implements Job {
   get data(): unknown {
     const { decode } = this.#codec;
     try {
-      return this.#data ??= decode ? decode(this.payload) : this.#parse();
+      return this.#data ??= (decode ?? decodeBigInts)(this.payload);
     } catch (cause) {
       const why = decode ? `cannot be decoded: ${String(cause)}` : 'is not valid JSON';
       const error = new PermanentError(`the payload ${why}`, { cause });
@@ -122,12 +140,20 @@ export abstract class BaseJob implements Job {
     return this.#completion;
   };
 
+  readonly keepResult = (
+    data?: unknown, options: Omit<CompleteOptions, 'expiry'> = {},
+  ): Promise<boolean> => this.resultTopic === undefined ? Promise.resolve(false)
+    : this.complete(this.resultTopic, data, { ...options, keep: options.keep ?? '1h' });
+
   readonly progress = async (
     topic: string, data?: unknown, options: { keep?: Duration } = {},
   ): Promise<boolean> => {
     if (!this.#running) return false;
     try {
       checkOptions(options, 'keep');
+      if (topic === this.resultTopic) {
+        throw new TypeError('progress needs a topic other than that of the result');
+      }
       const payload = toPayload(data, this.#codec);
       const keepS = keepSeconds(options.keep ?? '1h', payload);
       return await this.publishProgress(checkTopic(topic), payload, keepS);
@@ -146,13 +172,18 @@ export abstract class BaseJob implements Job {
     return this.#running ? this.publishReply(payload, data) : Promise.resolve(false);
   };
 
+  /** Whether the handler has called complete(). */
+  get isCompleting(): boolean {
+    return this.#completion !== undefined;
+  }
+
   /** Refuses later calls of complete(), and returns the outcome of an earlier one. */
   end(): Promise<boolean> | undefined {
     this.#running = false;
     return this.#completion;
   }
 
-  protected abstract publish(result: Result, payload: Buffer, keepS?: number): Promise<boolean>;
+  protected abstract publish(message: Message): Promise<boolean>;
 
   protected abstract publishProgress(
     topic: string, payload: Buffer, keepS: number): Promise<boolean>;
@@ -162,27 +193,19 @@ export abstract class BaseJob implements Job {
 
   protected abstract warn(message: string): void;
 
-  protected warnOfRounding(message: string): void {
-    this.warn(message);
-  }
-
-  #parse(): unknown {
-    const text = this.payload.toString();
-    const data: unknown = JSON.parse(text);
-    if (hasLargeInteger(text)) {
-      this.warnOfRounding(`job.data rounds an integer beyond 2^53 in a job on ${this.topic}; ` +
-        'set the option decode to decodeBigInts, or send the integer as a string');
-    }
-    return data;
-  }
-
   async #complete(topic: string, data: unknown, options: CompleteOptions): Promise<boolean> {
-    checkOptions(options, 'properties', 'keep');
-    const properties = checkProperties(options.properties);
-    this.result = { topic: checkTopic(topic), data, properties };
-    const payload = toPayload(data, this.#codec);
-    const keepS = options.keep === undefined ? undefined : keepSeconds(options.keep, payload);
-    return this.publish(this.result, payload, keepS);
+    try {
+      checkOptions(options, 'properties', 'keep', 'expiry');
+      const properties = checkProperties(options.properties);
+      this.result = { topic: checkTopic(topic), data, properties };
+      const payload = toPayload(data, this.#codec);
+      const keepS = options.keep === undefined ? undefined : keepSeconds(options.keep, payload);
+      const expiryS = expirySeconds(options.expiry);
+      return this.publish({ topic, payload, properties, keepS, expiryS }); // not awaited
+    } catch (error) {
+      this.isResultUnstorable = this.isLastAttempt = true;
+      throw error;
+    }
   }
 }
 
@@ -212,8 +235,8 @@ class DetachedJob extends BaseJob {
 export function createJob<T>(
   topic: string, data?: T | Uint8Array, options: JobOptions = {},
 ): Job<T> {
-  checkOptions(
-    options, 'properties', 'id', 'attempt', 'isLastAttempt', 'due', 'signal', 'encode', 'decode');
+  checkOptions(options, 'properties', 'id', 'attempt', 'isLastAttempt', 'due', 'resultTopic',
+    'signal', 'encode', 'decode');
   const { properties, id = '1', attempt = 1, signal } = options;
   const codec = checkCodec(options);
   const job = new DetachedJob(
@@ -221,5 +244,6 @@ export function createJob<T>(
   if (signal) job.signal = signal;
   job.isLastAttempt = options.isLastAttempt;
   job.due = options.due;
+  job.resultTopic = options.resultTopic;
   return job as Job<T>;
 }

@@ -12,6 +12,9 @@ const USER_PROPERTY = 0x26;
 const sizeOfLength = (length: number): number =>
   length < 0x80 ? 1 : 1 + sizeOfLength(length >> 7);
 
+export const userPropertiesOf = ({ properties, keepS }: Message): Message['properties'] =>
+  keepS ? { ...properties, 'retained-expiry': String(keepS) } : properties;
+
 /** Collects packets for one write. mqtt.js would pass a dozen pieces of each to the socket. */
 export class Output {
   #chunk = Buffer.alloc(0);
@@ -26,8 +29,11 @@ export class Output {
   }
 
   /** Adds a PUBLISH at QoS 1, for which mqtt-packet needs several times as long. */
-  addPublish(packetId: number, { topic, payload, properties, correlation, keepS }: Message): void {
-    let propertyBytes = (correlation === undefined ? 0 : 3 + correlation.length) + (keepS ? 5 : 0);
+  addPublish(packetId: number, message: Message): void {
+    const { topic, payload, correlation, keepS, expiryS } = message;
+    const properties = userPropertiesOf(message);
+    let propertyBytes = correlation === undefined ? 0 : 3 + correlation.length;
+    if (expiryS) propertyBytes += 5;
     for (const name in properties) {
       propertyBytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
     }
@@ -47,9 +53,9 @@ export class Output {
       this.#chunk[this.#end++] = CORRELATION_DATA;
       this.#putString(correlation, 'latin1');
     }
-    if (keepS) {
+    if (expiryS) {
       this.#chunk[this.#end++] = EXPIRY;
-      this.#end = this.#chunk.writeUInt32BE(keepS, this.#end);
+      this.#end = this.#chunk.writeUInt32BE(expiryS, this.#end);
     }
     this.write(payload);
   }

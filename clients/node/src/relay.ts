@@ -25,6 +25,7 @@ type Packed = [
   packetId: number | undefined, jobId: string | undefined, attempt: number, identity: string,
   maxDeliveries: number | undefined, dueMs: number | undefined,
   responseTopic: string | undefined, correlation: string | undefined,
+  resultTopic: string | undefined,
 ];
 
 export type Event =
@@ -49,22 +50,22 @@ const asBuffer = (bytes: Uint8Array) => Buffer.from(bytes.buffer, bytes.byteOffs
 
 function pack({
   topic, payload, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
-  responseTopic, correlation,
+  responseTopic, correlation, resultTopic,
 }: Received): Packed {
   const bytes = payload.length <= STRING_PAYLOAD_BYTES_MAX ? payload.toString('latin1') : payload;
   return [
     'message', topic, bytes, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
-    responseTopic, correlation];
+    responseTopic, correlation, resultTopic];
 }
 
 export function unpack(
   [, topic, bytes, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
-    responseTopic, correlation]: Packed,
+    responseTopic, correlation, resultTopic]: Packed,
 ): Received {
   const payload = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : asBuffer(bytes);
   return {
     topic, payload, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
-    responseTopic, correlation,
+    responseTopic, correlation, resultTopic,
   };
 }
 

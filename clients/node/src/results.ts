@@ -1,11 +1,9 @@
 // Reads kept results, which are retained messages. It has a connection of its own, because a
 // publish waits for the SUBSCRIBE before it. Each call subscribes with retained-lookup, so its
 // SUBACK follows the topic's value or proves that it has none.
-import {
-  type Answer, Code, Connection, type Received, refusal, type Request,
-} from './connection';
-import { AvocetError, RefusedError, UnavailableError } from './errors';
-import { hasLargeInteger } from './json';
+import { type Answer, Code, Connection, type Received, refusal } from './connection';
+import { AvocetError, JobFailedError, RefusedError, UnavailableError } from './errors';
+import { decodeBigInts } from './json';
 import { Link, type Settings } from './link';
 import { endsWithin } from './waiting';
 
@@ -21,8 +19,6 @@ export interface StoredResult<T = unknown> {
 interface Topic {
   readonly name: string;
   readonly calls: Set<Call>;
-  /** The calls for which a connection has proved that there is no value yet. */
-  readonly waiting: Set<Call>;
   latest?: Received;
   /** The latest at QoS 0, at which a retained value is sent. */
   kept?: Received;
@@ -33,10 +29,17 @@ interface Call {
   /** The topic's latest message when the call began. */
   readonly before?: Received;
   mayWait: boolean;
-  finish(outcome?: Received | Error): void;
+  /** A connection has proved that there is no value yet. */
+  isWaiting: boolean;
+  /** Unset once it has ended. */
+  timer?: NodeJS.Timeout;
+  readonly resolve: (result?: StoredResult) => void;
+  readonly reject: (error: Error) => void;
 }
 
 const CALLS_MAX = 50_000;
+/** Unanswered ones. The others take less memory until they are encoded. */
+const REQUESTS_MAX = 1024;
 const STALL_CHECK_MS = 10_000; // a node without a quorum answers pings, but no SUBSCRIBE
 const CLOSE_MAX_MS = 500;
 const CLOSED = 'the client is closed';
@@ -44,27 +47,48 @@ const CLOSED = 'the client is closed';
 const unavailable = (topic: string, why: string) =>
   new UnavailableError(`cannot read ${topic}: ${why}`);
 
+function failureOf({ topic, payload }: Received, reason: string): JobFailedError {
+  let error = '';
+  try {
+    error = (JSON.parse(payload.toString()) as { error: string }).error.toString();
+  } catch {
+    // The broker has not written this one.
+  }
+  return new JobFailedError(
+    `the job of ${topic} has ended without a result (${reason})${error && ': '}${error}`,
+    reason, error);
+}
+
 /** @internal */
 export class Results {
   readonly #topics = new Map<string, Topic>();
+  /** From #unsentAt on. A call subscribes, and a topic's name unsubscribes. */
+  #unsent: (Call | string)[] = [];
+  #unsentAt = 0;
   #link?: Link<Connection>;
   #count = 0; // of calls
   #sent = 0; // requests, on the current connection
   #answered = 0;
   #failure?: string; // why it takes no further call
-  #hasWarnedOfRounding = false;
 
   constructor(private readonly settings: Settings) {}
 
   /** After the wait, a call without a connection has the client's time-out to get one. */
-  async read(name: string, waitMs: number): Promise<StoredResult | undefined> {
+  read(name: string, waitMs: number, resolve: Call['resolve'], reject: Call['reject']): void {
     if (this.#failure || this.#count >= CALLS_MAX) {
-      throw unavailable(name, this.#failure ?? `${CALLS_MAX} calls are already pending`);
+      return reject(unavailable(name, this.#failure ?? `${CALLS_MAX} calls are already pending`));
     }
-    const outcome = await new Promise<Received | Error | undefined>(
-      (resolve) => this.#begin(name, waitMs, resolve));
-    if (outcome instanceof Error) throw outcome;
-    return outcome && this.#resultOf(outcome);
+    const topic: Topic = this.#topics.get(name) ?? { name, calls: new Set() };
+    const call: Call = {
+      topic, before: topic.latest, mayWait: waitMs > 0, isWaiting: false, timer: undefined,
+      resolve, reject,
+    };
+    call.timer = setTimeout(this.#endWait, waitMs, call);
+    this.#topics.set(name, topic);
+    topic.calls.add(call);
+    this.#count++;
+    if (this.#link) this.#send(call);
+    else this.#connect();
   }
 
   /** Fails the pending calls, which could wait for hours, and disconnects. */
@@ -82,60 +106,40 @@ export class Results {
   #stop(why: string): void {
     this.#failure ??= why;
     this.#link?.stop();
-    for (const call of this.#calls()) call.finish(unavailable(call.topic.name, why));
+    for (const call of this.#calls()) this.#finish(call, unavailable(call.topic.name, why));
   }
 
   #calls(): Call[] {
     return [...this.#topics.values()].flatMap(({ calls }) => [...calls]);
   }
 
-  #begin(name: string, waitMs: number, resolve: Call['finish']): void {
-    const topic = this.#topics.get(name) ?? { name, calls: new Set(), waiting: new Set() };
-    const call: Call = {
-      topic,
-      before: topic.latest,
-      mayWait: waitMs > 0,
-      finish: (outcome) => {
-        timers.forEach(clearTimeout);
-        this.#forget(call);
-        resolve(outcome);
-      },
-    };
-    const timers = [
-      setTimeout(() => this.#endWait(call), waitMs),
-      setTimeout(() => this.#expire(call), waitMs + this.settings.timeoutMs)];
-    this.#topics.set(name, topic);
-    topic.calls.add(call);
-    this.#count++;
-    if (!this.#link) this.#connect();
-    else if (this.#link.current) this.#subscribe(this.#link.current, call);
-  }
-
-  #forget(call: Call): void {
-    const { name, calls, waiting } = call.topic;
+  #finish(call: Call, outcome?: Received | Error): void {
+    const { name, calls } = call.topic;
+    clearTimeout(call.timer);
+    call.timer = undefined;
     calls.delete(call);
-    waiting.delete(call);
     this.#count--;
-    if (calls.size > 0) return;
-    this.#topics.delete(name);
-    const connection = this.#link?.current;
-    if (connection && !this.#failure) {
-      this.#send(connection, { cmd: 'unsubscribe', unsubscriptions: [name] });
+    if (calls.size === 0) {
+      this.#topics.delete(name);
+      this.#send(name);
     }
+    if (outcome instanceof Error) call.reject(outcome);
+    else if (outcome?.failure) call.reject(failureOf(outcome, outcome.failure));
+    else call.resolve(outcome && this.#resultOf(outcome));
   }
 
   /** Asks again: the node may hang, or may have dropped the live message. */
-  #endWait(call: Call): void {
-    const connection = this.#link?.current;
+  readonly #endWait = (call: Call): void => {
     call.mayWait = false;
-    if (call.topic.waiting.has(call) && connection) this.#subscribe(connection, call);
-  }
+    call.timer = setTimeout(this.#expire, this.settings.timeoutMs, call);
+    if (call.isWaiting) this.#send(call);
+  };
 
-  #expire(call: Call): void {
+  readonly #expire = (call: Call): void => {
     const link = this.#link;
     const why = link && !link.current ? link.problem : 'the node did not answer in time';
-    call.finish(unavailable(call.topic.name, why));
-  }
+    this.#finish(call, unavailable(call.topic.name, why));
+  };
 
   #connect(): void {
     this.#link = new Link(this.settings, {
@@ -146,7 +150,7 @@ export class Results {
       onReady: (connection) => this.#use(connection),
     });
     this.#link.started.catch((error: Error) => {
-      if (error instanceof RefusedError) for (const call of this.#calls()) call.finish(error);
+      if (error instanceof RefusedError) this.#calls().forEach((call) => this.#finish(call, error));
       this.#link = undefined;
       if (this.#count > 0) this.#connect();
     });
@@ -163,42 +167,64 @@ export class Results {
     void connection.ended.then(() => clearInterval(checker));
     connection.onMessage = (message) => this.#receive(connection, message);
     this.#sent = this.#answered = 0;
-    for (const { waiting } of this.#topics.values()) waiting.clear();
-    for (const call of this.#calls()) this.#subscribe(connection, call);
+    this.#unsent = this.#calls();
+    this.#unsentAt = 0;
+    for (const call of this.#calls()) call.isWaiting = false;
+    this.#sendUnsent(connection);
   }
 
-  #send(connection: Connection, packet: Request['packet'], then?: Request['answered']): void {
-    const answered = (answer: Answer) => {
-      this.#answered++;
-      then?.(answer);
-    };
+  /** Without a connection it does nothing, because the next one repeats all calls. */
+  #send(request: Call | string): void {
+    const connection = this.#link?.current;
+    if (!connection || this.#failure) return;
+    this.#unsent.push(request);
+    this.#sendUnsent(connection);
+  }
+
+  #sendUnsent(connection: Connection): void {
+    while (this.#unsentAt < this.#unsent.length && this.#sent - this.#answered < REQUESTS_MAX) {
+      const request = this.#unsent[this.#unsentAt++];
+      if (typeof request === 'string' || request.timer) this.#request(connection, request);
+    }
+    if (2 * this.#unsentAt >= this.#unsent.length) { // shift() copies a long array each time
+      this.#unsent = this.#unsent.slice(this.#unsentAt);
+      this.#unsentAt = 0;
+    }
+  }
+
+  #request(connection: Connection, request: Call | string): void {
     this.#sent++;
-    connection.send({ packet, bytes: 0, openTries: 0, answered, isProbe: true });
+    connection.send({
+      packet: typeof request === 'string' ? { cmd: 'unsubscribe', unsubscriptions: [request] } : {
+        cmd: 'subscribe',
+        subscriptions: [{ topic: request.topic.name, qos: 1 }],
+        properties: { subscriptionIdentifier: 1, userProperties: { 'retained-lookup': 'true' } },
+      },
+      bytes: 0,
+      openTries: 0,
+      isProbe: true,
+      answered: (answer) => {
+        this.#answered++;
+        if (typeof request !== 'string' && request.timer) this.#onSuback(request, answer);
+        this.#sendUnsent(connection);
+      },
+    });
   }
 
-  #subscribe(connection: Connection, call: Call): void {
-    this.#send(connection, {
-      cmd: 'subscribe',
-      subscriptions: [{ topic: call.topic.name, qos: 1 }],
-      properties: { subscriptionIdentifier: 1, userProperties: { 'retained-lookup': 'true' } },
-    }, (answer) => this.#onSuback(connection, call, answer));
-  }
-
-  #onSuback(connection: Connection, call: Call, answer: Answer): void {
-    const { name, calls, waiting, kept, latest } = call.topic;
+  #onSuback(call: Call, answer: Answer): void {
+    const { name, kept, latest } = call.topic;
     const sent = answer.properties['retained-sent'];
-    if (!calls.has(call)) return;
-    if (answer.code >= Code.Failure) return call.finish(refusal(name, answer));
-    if (sent === 'retry') return this.#subscribe(connection, call);
-    if (sent === 'true' && kept) return call.finish(kept);
+    if (answer.code >= Code.Failure) return this.#finish(call, refusal(name, answer));
+    if (sent === 'retry') return this.#send(call);
+    if (sent === 'true' && kept) return this.#finish(call, kept);
     if (sent !== 'false') {
       const why = sent === 'true' ? 'the node has sent it under another topic'
         : 'the node cannot prove that there is none; upgrade it to Avocet 0.9.0';
-      return call.finish(new RefusedError(`cannot read ${name}: ${why}`, Code.Unsupported));
+      return this.#finish(call, new RefusedError(`cannot read ${name}: ${why}`, Code.Unsupported));
     }
-    if (!call.mayWait) return call.finish();
-    if (latest !== call.before) return call.finish(latest);
-    waiting.add(call);
+    if (!call.mayWait) return this.#finish(call);
+    if (latest !== call.before) return this.#finish(call, latest);
+    call.isWaiting = true;
   }
 
   #receive(connection: Connection, message: Received): void {
@@ -208,7 +234,7 @@ export class Results {
     if (!topic || message.payload.length === 0) return;
     topic.latest = message;
     if (!message.packetId) topic.kept = message;
-    for (const call of topic.waiting) call.finish(message);
+    for (const call of topic.calls) if (call.isWaiting) this.#finish(call, message);
   }
 
   #resultOf({ topic, payload: shared, properties }: Received): StoredResult {
@@ -226,17 +252,8 @@ export class Results {
   }
 
   #decode(topic: string, payload: Buffer): unknown {
-    const { codec: { decode }, report } = this.settings;
     try {
-      if (decode) return decode(payload);
-      const text = payload.toString();
-      const data: unknown = JSON.parse(text);
-      if (!this.#hasWarnedOfRounding && hasLargeInteger(text)) {
-        this.#hasWarnedOfRounding = true;
-        report(new AvocetError(`the data of the result ${topic} rounds an integer beyond 2^53; ` +
-          'set the option decode to decodeBigInts, or send the integer as a string'));
-      }
-      return data;
+      return (this.settings.codec.decode ?? decodeBigInts)(payload);
     } catch (cause) {
       throw new AvocetError(`the result ${topic} cannot be decoded: ${String(cause)}`, { cause });
     }

@@ -1,8 +1,10 @@
 // Reads the option `tls`. A mistake in it would otherwise look like a cluster that is away.
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type ConnectionOptions, createSecureContext } from 'node:tls';
 
 const PEM = '-----BEGIN';
+const CERTIFICATE = /-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/;
 
 function readCaFile(path: string | URL): ConnectionOptions {
   if (String(path).includes(PEM)) { // not quoted: it may hold a key
@@ -11,6 +13,8 @@ function readCaFile(path: string | URL): ConnectionOptions {
   try {
     const ca = readFileSync(path, 'utf8');
     if (!ca.includes(PEM)) throw new Error('it is not in PEM format');
+    if (!CERTIFICATE.test(ca)) throw new Error('it has no certificate');
+    new X509Certificate(ca); // throws if it is damaged
     return { ca };
   } catch (cause) {
     throw new TypeError(
@@ -31,7 +35,7 @@ export function tlsOptions(tls?: ConnectionOptions | string | URL): ConnectionOp
   if (tls.secureContext) return tls;
   const cas = [tls.ca || []].flat();
   if (cas.length > 0 && tls.rejectUnauthorized !== false &&
-      cas.every((ca) => typeof ca === 'string' && !ca.includes(PEM))) {
+      cas.every((ca) => !CERTIFICATE.test(Buffer.from(ca).toString()))) {
     throw new TypeError('tls.ca must hold certificates in PEM format; give a path as tls itself');
   }
   try {

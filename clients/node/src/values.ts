@@ -23,6 +23,7 @@ export const BROKER_PROPERTIES = new Set([
   'dedup-id', 'job-id', 'job-attempt', 'job-due', 'job-timeout-ms', 'job-delay-ms', 'job-ack',
   'job-required', 'delayed-id', 'delayed-once', 'delayed-every', 'delayed-times', 'delayed-until',
   'delayed-cron', 'delayed-timezone', 'delayed-cancel', 'if-job-unfinished',
+  'job-result-topic', 'job-failure', 'retained-expiry',
 ]);
 
 const UNITS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
@@ -53,10 +54,16 @@ export function milliseconds(what: string, value: Duration, min: number, max: nu
   return integer(`${what} in milliseconds`, unboundedMilliseconds(what, value), min, max);
 }
 
+const seconds = (what: string, value: Duration) =>
+  Math.ceil(milliseconds(what, value, 1000, 3650 * UNITS.d) / 1000);
+
+export const expirySeconds = (expiry?: Duration) =>
+  expiry === undefined ? undefined : seconds('expiry', expiry);
+
 /** The broker counts whole seconds, and takes an empty payload for a deletion. */
 export function keepSeconds(keep: Duration, payload: Buffer): number {
   if (payload.length === 0) throw new TypeError('with keep, the payload must not be empty');
-  return Math.ceil(milliseconds('keep', keep, 1000, 3650 * UNITS.d) / 1000);
+  return seconds('keep', keep);
 }
 
 export function text(what: string, value: unknown, maxBytes: number, reserved?: RegExp): string {
@@ -80,6 +87,7 @@ function levels(what: string, value: string, reserved: RegExp): string {
 
 export const checkName = (name: string) => text('name', name, 64, /[/;+#]/);
 export const checkTopic = (topic: string) => levels('topic', topic, /^\$|[+#]/);
+export const checkResultTopic = (topic: string) => checkTopic(text('result topic', topic, 1024));
 export const checkReplyPrefix = (prefix: string) =>
   prefix === '' ? '' : levels('replyPrefix', prefix, /^\$|[+#]/);
 export const checkFilter = (filter: string) =>

@@ -26,6 +26,13 @@ export interface WorkOptions {
   replyPrefix?: string;
 }
 
+export interface BatchOptions extends Omit<WorkOptions, 'concurrency'> {
+  /** The most jobs in a batch, up to 1,024. Default: 100. */
+  size?: number;
+  /** How long a job waits for its batch to fill. Up to a day. Default: '1s'. */
+  wait?: Duration;
+}
+
 /** Only a 'working' worker takes jobs. A 'refused' one keeps trying to connect. */
 export type WorkerState = 'connecting' | 'refused' | 'working' | 'paused' | 'stopping' | 'stopped';
 

@@ -27,19 +27,24 @@ class _Topic(TypedDict):
     topic: str
 
 
-class EnqueueItem(_Topic, total=False):
-    """The arguments of enqueue()."""
+class _Item(_Topic, total=False):
     data: object
     delay: Duration | None
     properties: Properties | None
     dedup_id: str | None
 
 
+class EnqueueItem(_Item, total=False):
+    """The arguments of enqueue()."""
+    result: str | None
+    expiry: Duration | None
+
+
 class _Name(TypedDict):
     name: str
 
 
-class ScheduleItem(_Name, EnqueueItem, total=False):
+class ScheduleItem(_Name, _Item, total=False):
     """The arguments of schedule()."""
     at: datetime | None
     cron: str | None
@@ -115,7 +120,7 @@ class Batch:
                                 f"{self._prepare.__name__}(), not {type(item).__name__}")
             call = self._prepare(**item)
             size = call.message.size + OVERHEAD_BYTES
-            self._core.publish(call.message, partial(self._finish, index, call, size), loop, self)
+            self._core.send(call.message, partial(self._finish, index, call, size), loop, self)
         except Exception as error:
             self._fail(index, error)
             return False

@@ -18,7 +18,7 @@ from urllib.parse import unquote, urlsplit
 from ._batch import Batch, EnqueueItem, ScheduleItem
 from ._connection import Address, close_inherited_sockets
 from ._control import AsyncWorker, Worker
-from ._core import Call, ClientStatus, Core, Outcome
+from ._core import ClientStatus, Core, Operation, Outcome
 from ._handler import Hook
 from ._link import Credentials, Settings
 from ._values import Decoder, Duration, Encoder, encode_json, integer, milliseconds
@@ -176,7 +176,7 @@ def _returning(kind: Callable[[Consumer], T],
     return method
 
 
-def _blocking(call: Callable[Concatenate[Core, P], Call[T] | Coroutine[Any, Any, T]]
+def _blocking(call: Callable[Concatenate[Core, P], Operation[T]]
               ) -> Callable[Concatenate[_Base, P], T]:
     def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
         core = self._open(again=call.__name__ == "connect")
@@ -185,7 +185,7 @@ def _blocking(call: Callable[Concatenate[Core, P], Call[T] | Coroutine[Any, Any,
     return method
 
 
-def _awaitable(call: Callable[Concatenate[Core, P], Call[T] | Coroutine[Any, Any, T]]
+def _awaitable(call: Callable[Concatenate[Core, P], Operation[T]]
                ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
     async def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
         core = self._open(again=call.__name__ == "connect")
@@ -198,6 +198,7 @@ class Client(_Base):
     """Calls block, and any thread may make them. Async handlers share a private event loop."""
     connect = _blocking(Core.connect)
     enqueue = _blocking(Core.enqueue)
+    publish = _blocking(Core.publish)
     schedule = _blocking(Core.schedule)
     try_schedule = _blocking(Core.try_schedule)
     settle = _blocking(Core.settle)
@@ -205,6 +206,7 @@ class Client(_Base):
     cancel = _blocking(Core.cancel)
     result = _blocking(Core.result)
     work = _blocking(Core.work)
+    work_batch = _blocking(Core.work_batch)
     worker = _blocking(_returning(Worker, Core.worker))
 
     def enqueue_many(self, items: Iterable[EnqueueItem]) -> list[Outcome | Exception]:
@@ -248,6 +250,7 @@ class AsyncClient(_Base):
     _is_async = True
     connect = _awaitable(Core.connect)
     enqueue = _awaitable(Core.enqueue)
+    publish = _awaitable(Core.publish)
     schedule = _awaitable(Core.schedule)
     try_schedule = _awaitable(Core.try_schedule)
     settle = _awaitable(Core.settle)
@@ -255,6 +258,7 @@ class AsyncClient(_Base):
     cancel = _awaitable(Core.cancel)
     result = _awaitable(Core.result)
     work = _awaitable(Core.work)
+    work_batch = _awaitable(Core.work_batch)
     worker = _awaitable(_returning(AsyncWorker, Core.worker))
 
     async def enqueue_many(self, items: Iterable[EnqueueItem] | AsyncIterable[EnqueueItem]

@@ -40,7 +40,7 @@ PUBLISH_QOS_1, RETAINED_QOS_1, USER_PROPERTY, EXPIRY = b"\x32", b"\x33", b"\x26"
 MARK = b"\x0b\x01"  # the Subscription Identifier 1
 CONTENT_TYPE, RESPONSE_TOPIC, CORRELATION_DATA = 0x03, 0x08, 0x09
 FIXED_SIZES = {0x01: 1, 0x02: 4}  # of the payload format and the message expiry
-MAX_DELIVERIES = "job-max-deliveries"
+MAX_DELIVERIES, RESULT_TOPIC = "job-max-deliveries", "job-result-topic"
 
 # With the id of the process that has opened each.
 _sockets: weakref.WeakKeyDictionary[socket.socket, int] = weakref.WeakKeyDictionary()
@@ -73,6 +73,7 @@ class Message:
     correlation: bytes | None = None
     keep_s: int = 0  # if set, it is retained for so long
     is_marked: bool = False  # a subscription with MARK, or a message that it has brought
+    expiry_s: int = 0  # if set, no receiver gets it later
     open_tries: int = 0  # how often it was sent without an answer
     packed_properties: bytes = b""  # set by `size`
     _size: int = 0
@@ -81,9 +82,10 @@ class Message:
     def size(self) -> int:
         """An upper bound of the size of its PUBLISH packet. From its first use on, it is fixed."""
         if not self._size:
-            self.packed_properties = _pack_properties(
-                self.properties, self.correlation,
-                EXPIRY + self.keep_s.to_bytes(4, "big") if self.keep_s else b"")
+            packed = EXPIRY + self.expiry_s.to_bytes(4, "big") if self.expiry_s else b""
+            if self.keep_s:
+                packed += _pack_name("retained-expiry") + _pack_string(str(self.keep_s))
+            self.packed_properties = _pack_properties(self.properties, self.correlation, packed)
             self._size = (16 + len(self.payload) + len(self.topic.encode())
                           + len(self.packed_properties))
         return self._size
@@ -100,6 +102,11 @@ class Answer:
 
     def lacks_space(self) -> bool:
         return self.code == QUOTA and "message_size_limit" not in self.reason
+
+    def is_final(self) -> bool:
+        """Whether every repeat of the message would be refused too."""
+        return (self.code in (TOPIC_INVALID, TOO_LARGE, RETAIN_UNAVAILABLE)
+                or self.code == QUOTA and not self.lacks_space())
 
     def refusal(self, what: str) -> RefusedError:
         return RefusedError(f"{what} was refused: {self.reason}", self.code)
@@ -211,6 +218,7 @@ class Connection:
         self.was_kicked = False  # by an operator
         self.was_redirected = False  # its node cannot serve it
         self.began_without_quorum = False  # as its CONNACK said
+        self.mount_point = ""  # of its listener
         self.ended = asyncio.Event()
         self.on_message: Callable[[Message], None] = lambda message: None
         self.on_end: Callable[[], None] = lambda: None
@@ -433,6 +441,7 @@ class Connection:
         if "job-requests" not in answer.properties:
             raise ConnectionError("it is not Avocet, or its version is too old")
         self.began_without_quorum = answer.properties.get("job-quorum") == "false"
+        self.mount_point = answer.properties.get("job-mount-point", "")
         self._window: int = min(properties.get("ReceiveMaximum", 1024), 1024)
         self._max_size: int = properties.get("MaximumPacketSize", 1 << 28)
         self._can_retain = bool(properties.get("RetainAvailable", True))

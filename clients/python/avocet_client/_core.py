@@ -1,6 +1,6 @@
 """The calls of a client in one process.
 
-A call checks and encodes its arguments on the caller's thread. It returns a Call or a coroutine,
+A call checks and encodes its arguments on the caller's thread. It returns an Operation,
 which runs on the network thread.
 """
 import asyncio
@@ -19,9 +19,9 @@ from datetime import datetime
 from functools import partial
 from typing import Any, Generic, Literal, TypeVar, cast
 
-from ._connection import NO_MATCH, Answer, Message
+from ._connection import NO_MATCH, RESULT_TOPIC, Answer, Message
 from ._failure import Backoff
-from ._handler import Handler
+from ._handler import BatchHandler, Handler
 from ._link import Settings, caller_context, caller_loop
 from ._log import Log
 from ._publisher import Done, Publisher, outage
@@ -29,12 +29,15 @@ from ._quorum import NO_QUORUM
 from ._results import Results, StoredResult
 from ._threads import LoopThread, Mailbox, resolve, spawn, uncancellable
 from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_name, check_properties,
-                      check_topic, integer, milliseconds, text, to_payload)
+                      check_result_topic, check_topic, expiry_seconds, integer, milliseconds, text,
+                      to_payload)
 from ._worker import GRACE_S, Consumer, WorkOptions
 from .errors import AvocetError, UnavailableError
 
 # "duplicate" is a success too: an earlier call, or an earlier try of this one, took effect.
 Outcome = Literal["accepted", "duplicate"]
+# No session, queue or subscriber has got an "unmatched" message.
+PublishOutcome = Literal[Outcome, "unmatched"]
 TimeoutState = Literal["fired", "cancelled", "settled", "unknown"]
 ScheduleState = Literal["pending", TimeoutState]
 SettleState = Literal[Outcome, ScheduleState]
@@ -62,6 +65,17 @@ class Call(Generic[T]):
     message: Message
     interpret: Callable[[Answer], T]
     warning: Callable[[Answer], str | None] = lambda answer: None
+
+
+@dataclass(slots=True)
+class Lookup(Generic[T]):
+    """A call of result(). It needs no task, because very many of them can wait."""
+    topic: str
+    wait_s: float
+    interpret: Callable[[Message | None], T]
+
+
+Operation = Call[T] | Lookup[T] | Coroutine[Any, Any, T]
 
 
 def _accepted(answer: Answer) -> Outcome:
@@ -150,43 +164,56 @@ class Core:
         self._has_published = False  # since close() last checked
         self.closed_from: asyncio.AbstractEventLoop | None = None  # the loop that called close()
 
-    def run(self, call: Call[T] | Coroutine[Any, Any, T]) -> T:
+    def run(self, call: Operation[T]) -> T:
         """Runs one of the calls below, for any thread."""
-        if not isinstance(call, Call):
+        if not isinstance(call, (Call, Lookup)):
             with self._reporting_failure():
                 return self._submit(call, None).result()
-        outcome: queue.SimpleQueue[Answer | AvocetError] = queue.SimpleQueue()
-        self.publish(call.message, outcome.put, None)
+        outcome: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self._start(call, outcome.put, None)
         if isinstance(answer := outcome.get(), AvocetError):
             raise answer
-        if self._warn(call.warning(answer)):
+        if isinstance(call, Call) and self._warn(call.warning(answer)):
             self.log.flush()
         return call.interpret(answer)
 
-    async def arun(self, call: Call[T] | Coroutine[Any, Any, T]) -> T:
+    async def arun(self, call: Operation[T]) -> T:
         loop = asyncio.get_running_loop()
-        if not isinstance(call, Call):
+        if not isinstance(call, (Call, Lookup)):
             with self._reporting_failure():
                 return await asyncio.wrap_future(self._submit(call, loop))
         replies = getattr(self._replies, "mailbox", None)
         if not replies or replies.loop is not loop:
             replies = self._replies.mailbox = Mailbox(loop)
-        outcome: asyncio.Future[Answer | AvocetError] = loop.create_future()
+        outcome: asyncio.Future[Any] = loop.create_future()
         done = partial(self._reply, replies, outcome)
-        self.publish(call.message, done, loop)
+        self._start(call, done, loop)
         try:
             answer = await outcome
         except asyncio.CancelledError:
-            self._mailbox.post(None, self._publisher.forget, done)
+            if isinstance(call, Call):
+                self._mailbox.post(None, self._publisher.forget, done)
+            else:
+                self._mailbox.post(None, self._results.forget, call.topic, done)
             raise
         if isinstance(answer, AvocetError):
             raise answer
-        if self._warn(call.warning(answer)):
+        if isinstance(call, Call) and self._warn(call.warning(answer)):
             await self.log.aflush()
         return call.interpret(answer)
 
-    def publish(self, message: Message, done: Done, loop: asyncio.AbstractEventLoop | None,
-                batch: object = None) -> None:
+    def _start(self, call: Call[T] | Lookup[T], done: Callable[[Any], None],
+               loop: asyncio.AbstractEventLoop | None) -> None:
+        if isinstance(call, Call):
+            self.send(call.message, done, loop)
+            return
+        with self._lock:
+            if not self._accepts_calls:
+                raise self._unavailable()
+            self._mailbox.post(loop, self._results.read, call.topic, call.wait_s, done, loop)
+
+    def send(self, message: Message, done: Done, loop: asyncio.AbstractEventLoop | None,
+             batch: object = None) -> None:
         """`loop` is the caller's. `done` runs on the network thread."""
         send = self._publisher.send_item if batch else self._publisher.send
         with self._lock:
@@ -237,8 +264,7 @@ class Core:
     def _begin_close(self) -> None:
         self._close_task = spawn(self._close())
 
-    def _reply(self, replies: Mailbox, outcome: asyncio.Future[Answer | AvocetError],
-               value: Answer | AvocetError) -> None:
+    def _reply(self, replies: Mailbox, outcome: asyncio.Future[T], value: T) -> None:
         replies.post(None if self.failure else self._loop, resolve, outcome, value)
 
     def _warn(self, warning: str | None) -> bool:
@@ -278,12 +304,14 @@ class Core:
         await self._publisher.link.start()
 
     def enqueue(self, topic: str, data: object = None, *, delay: Duration | None = None,
-                properties: Properties | None = None,
-                dedup_id: str | None = None) -> Call[Outcome]:
+                properties: Properties | None = None, dedup_id: str | None = None,
+                result: str | None = None, expiry: Duration | None = None) -> Call[Outcome]:
         """Stores a job in every group whose filter matches the topic, now or after `delay`.
 
         properties: such as `traceparent`, or the key of a fair or ordered group.
         dedup_id: a second job with this id is dropped as a duplicate.
+        result: the topic on which result() gets its result or its failure. The old value goes.
+        expiry: it is dropped if it has to wait for longer; at least a second.
         """
         dedup_id = check_dedup_id(dedup_id)
         due = "0ms" if delay is None else _due_time(delay, None, None)
@@ -291,7 +319,23 @@ class Core:
         message = self._message(prefix, topic, data, properties, dedup_id)
         if not prefix:
             message.properties["job-required"] = "true"
+        if result is not None:
+            message.properties[RESULT_TOPIC] = check_result_topic(result)
+        message.expiry_s = expiry_seconds(expiry)
         return Call(message, _outcome if dedup_id else _accepted)
+
+    def publish(self, topic: str, data: object = None, *, expiry: Duration | None = None,
+                properties: Properties | None = None,
+                dedup_id: str | None = None) -> Call[PublishOutcome]:
+        """Sends a message to all subscribers, such as a device's session. It needs no group.
+
+        expiry: no delivery begins later than this after the cluster has accepted the message.
+        """
+        message = self._message("", topic, data, properties, check_dedup_id(dedup_id))
+        message.expiry_s = expiry_seconds(expiry)
+        outcome = _outcome if dedup_id else _accepted
+        return Call(message,
+                    lambda answer: "unmatched" if answer.code == NO_MATCH else outcome(answer))
 
     def schedule(self, name: str, topic: str, data: object = None, *,
                  delay: Duration | None = None, at: datetime | None = None,
@@ -354,14 +398,14 @@ class Core:
         return Call(message, lambda answer: (
             _state(answer) or ("unknown" if answer.code == NO_MATCH else "cancelled")))
 
-    async def result(self, topic: str, *, wait: Duration | None = None) -> StoredResult | None:
+    def result(self, topic: str, *, wait: Duration | None = None) -> Lookup[StoredResult | None]:
         """Returns what a job has kept on this topic, or waits for it, or returns None.
 
         It never returns None for a value that was kept before the call, and has not expired.
+        Raises JobFailedError if the job that names this topic has ended without a result.
         """
         wait_ms = 0 if wait is None else milliseconds("wait", wait, 0, DAY_MS)
-        message = await self._results.read(check_topic(topic), wait_ms / 1000)
-        return StoredResult(message, self._settings.decode) if message else None
+        return Lookup(check_topic(topic), wait_ms / 1000, self._results.interpret)
 
     async def work(self, topic_filter: str | Iterable[str], handler: Handler, *,
                    concurrency: int = 1, time_limit: Duration = "30m",
@@ -384,6 +428,25 @@ class Core:
         """
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout, attempts,
                               backoff, share_connections, reply_prefix)
+        await self._join(handler, options)
+
+    async def work_batch(self, topic_filter: str | Iterable[str], handler: BatchHandler, *,
+                         size: int = 100, wait: Duration = "1s", time_limit: Duration = "30m",
+                         group: str | None = None, stop_timeout: Duration | None = None,
+                         attempts: int | None = None, backoff: Backoff | None = None,
+                         share_connections: bool = False, reply_prefix: str = "replies/") -> None:
+        """Like work(), but the handler gets a list of up to `size` jobs, one list at a time.
+
+        It starts when the list is full, or its first job has waited for `wait`. If it raises an
+        error, it runs again for each half, so only a job that fails alone uses an attempt.
+        RetryError and `time_limit` fail the whole list.
+        """
+        options = WorkOptions(topic_filter, group, integer("size", size, 1, 1024), time_limit,
+                              stop_timeout, attempts, backoff, share_connections, reply_prefix,
+                              milliseconds("wait", wait, 0, DAY_MS) / 1000)
+        await self._join(handler, options)
+
+    async def _join(self, handler: Handler | BatchHandler, options: WorkOptions) -> None:
         worker = self._add_worker(handler, options, background=False)
         try:
             await worker.link.start()
@@ -401,7 +464,8 @@ class Core:
                               backoff, share_connections, reply_prefix)
         return self._add_worker(handler, options, background=True)
 
-    def _add_worker(self, handler: Handler, options: WorkOptions, background: bool) -> Consumer:
+    def _add_worker(self, handler: Handler | BatchHandler, options: WorkOptions,
+                    background: bool) -> Consumer:
         with self._lock:
             if self._closing or self.failure:
                 raise self._unavailable()

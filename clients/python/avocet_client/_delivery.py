@@ -5,8 +5,8 @@ import logging
 from concurrent.futures import Future
 from datetime import datetime, timedelta, timezone
 
-from ._connection import (FAILURE, NO_MATCH, OVERHEAD_BYTES, QUOTA, TOO_LARGE, Answer, Connection,
-                          Message)
+from ._connection import (FAILURE, NO_MATCH, OVERHEAD_BYTES, QUOTA, RESULT_TOPIC, TOO_LARGE, Answer,
+                          Connection, Message)
 from ._failure import Failure, RetryPolicy
 from ._job import Job, Result, resolved
 from ._link import Settings
@@ -33,6 +33,8 @@ class Delivery(Job):
                            if name not in BROKER_PROPERTIES}
         if due_ms := trusted.get("job-due"):
             self.due = EPOCH + timedelta(milliseconds=int(due_ms))
+        if result_topic := trusted.get(RESULT_TOPIC):
+            self.result_topic = result_topic.removeprefix(connection.mount_point)
         self.max_deliveries = message.max_deliveries
         if not self.id:
             self.is_last_attempt = True
@@ -111,6 +113,8 @@ class Delivery(Job):
 
     async def reject(self, failure: Failure) -> None:
         """Returns a failed job to the broker. Raises if a PUBACK could still complete it."""
+        if self._is_result_unstorable:
+            failure = failure._replace(is_final=True)
         report = self._report(failure)
         answer = await self._send(report)
         if failure.frames and answer.code in (TOO_LARGE, QUOTA):
@@ -145,9 +149,9 @@ class Delivery(Job):
         raise (UnknownOutcomeError if message.open_tries else UnavailableError)(
             f"the job's connection has ended: {self.connection.error or 'stopped'}")
 
-    def _publish(self, result: Result, payload: bytes, keep_s: int) -> Future[bool]:
+    def _publish(self, result: Result, payload: bytes, keep_s: int, expiry_s: int) -> Future[bool]:
         properties = result.properties | ({"job-ack": self.id} if self.id else {})
-        message = Message(result.topic, payload, properties, keep_s=keep_s)
+        message = Message(result.topic, payload, properties, keep_s=keep_s, expiry_s=expiry_s)
         return asyncio.run_coroutine_threadsafe(self._send_result(message), self._loop)
 
     async def _send_result(self, message: Message) -> bool:
@@ -159,13 +163,15 @@ class Delivery(Job):
             await asyncio.sleep(RESULT_RETRY_S)
             answer = await self._send(message)
         if answer.code > FAILURE:
+            if answer.is_final():
+                self._note_unstorable_result()
             raise answer.refusal(message.topic)
         return answer.code != FAILURE
 
     def _publish_progress(self, topic: str, payload: bytes, keep_s: int) -> Future[bool]:
         properties = {"if-job-unfinished": self.id} if self.id else {}
-        return asyncio.run_coroutine_threadsafe(
-            self._send_progress(Message(topic, payload, properties, keep_s=keep_s)), self._loop)
+        message = Message(topic, payload, properties, keep_s=keep_s, expiry_s=keep_s)
+        return asyncio.run_coroutine_threadsafe(self._send_progress(message), self._loop)
 
     async def _send_progress(self, message: Message) -> bool:
         """Tries once, and never ends the connection, which could cost the job."""
@@ -185,7 +191,8 @@ class Delivery(Job):
     def _reply(self, data: object, payload: bytes) -> Future[bool]:
         if not self._response_topic or not self._running or self.lost:
             return resolved(False)
-        reply = Message(self._response_topic.decode(), payload, {}, correlation=self._correlation)
+        topic = self._response_topic.decode().removeprefix(self.connection.mount_point)
+        reply = Message(topic, payload, {}, correlation=self._correlation)
         return asyncio.run_coroutine_threadsafe(self._send_reply(reply), self._loop)
 
     async def _send_reply(self, reply: Message) -> bool:

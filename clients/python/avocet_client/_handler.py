@@ -14,9 +14,21 @@ from ._threads import Mailbox, Pool, resolve
 from .errors import AvocetError
 
 Handler = Callable[[Job], object]
+BatchHandler = Callable[[list[Job]], object]
 Hook = Callable[[Job], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
 
 calling_job: contextvars.ContextVar[Job | None] = contextvars.ContextVar("job", default=None)
+
+
+def for_batch(handler: Callable[[list[Job]], Any], jobs: list[Job]) -> Handler:
+    """A handler for the first of the jobs, which does the work of all."""
+    async def awaited(first: Job) -> None:
+        await handler(jobs)
+
+    def called(first: Job) -> object:
+        return handler(jobs)
+
+    return awaited if inspect.iscoroutinefunction(handler) else called
 
 
 class Invocation:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
 from ._convert import read
 from ._typed import data_type_of
 from ._values import (Decoder, Duration, Encoder, Properties, check_properties, check_topic,
-                      encode_json, keep_seconds, to_payload)
+                      encode_json, expiry_seconds, keep_seconds, to_payload)
 from .errors import AvocetError, PermanentError
 
 # With the default, a plain `Job` passes strict type checks. Before version 1.4, mypy does not know
@@ -51,6 +51,7 @@ class Job(Generic[T]):  # type: ignore[misc]
     `due` is the time for which a delayed job was scheduled, in UTC. Other jobs have None.
     `is_last_attempt` is None if the broker is too old to tell.
     `abandoned` is set at the time limit, at a stop's deadline, or if a reconnect loses the job.
+    `result_topic` is where its producer reads the result, or None.
     `result` holds the arguments of complete(), once the handler has called it.
     `replies` holds the data of each reply(), if a unit test has constructed the job.
     """
@@ -58,7 +59,7 @@ class Job(Generic[T]):  # type: ignore[misc]
     def __init__(self, topic: str, data: object = None, *, properties: Properties | None = None,
                  id: str | None = "1", attempt: int = 1, encode: Encoder = encode_json,
                  decode: Decoder = json.loads, due: datetime | None = None,
-                 is_last_attempt: bool | None = None) -> None:
+                 is_last_attempt: bool | None = None, result_topic: str | None = None) -> None:
         self.topic = topic
         self.payload = to_payload(data, encode)
         self.properties = check_properties(properties)
@@ -66,12 +67,14 @@ class Job(Generic[T]):  # type: ignore[misc]
         self.attempt = attempt
         self.due = due
         self.is_last_attempt = is_last_attempt
+        self.result_topic = result_topic
         self.abandoned: threading.Event = Flag()
         self.result: Result | None = None
         self.replies: list[object] = []
         self._encode = encode
         self._decode = decode
         self._completion: Future[bool] | None = None
+        self._is_result_unstorable = False  # so another attempt would only repeat the work
         self._running = True
         self._has_progress_failed = False
         self._data: list[Any] = []  # has the data once it is decoded
@@ -111,19 +114,30 @@ class Job(Generic[T]):  # type: ignore[misc]
             failure._names_its_cause = True
             raise failure from error
 
-    def complete(self, topic: str, data: object = None, *,
-                 properties: Properties | None = None, keep: Duration | None = None) -> bool:
+    def complete(self, topic: str, data: object = None, *, properties: Properties | None = None,
+                 keep: Duration | None = None, expiry: Duration | None = None) -> bool:
         """Completes the job and publishes a result in one step. False if it was finished before.
 
         keep: how long the client's result() can read it; at least a second.
+        expiry: how long it may wait in a queue or a session; it also limits `keep`.
         """
-        return self._complete(topic, data, properties, keep).result()
+        return self._complete(topic, data, properties, keep, expiry).result()
 
-    def acomplete(self, topic: str, data: object = None, *,
-                  properties: Properties | None = None,
-                  keep: Duration | None = None) -> Awaitable[bool]:
+    def acomplete(self, topic: str, data: object = None, *, properties: Properties | None = None,
+                  keep: Duration | None = None, expiry: Duration | None = None) -> Awaitable[bool]:
         """complete() for an async handler."""
-        return asyncio.shield(asyncio.wrap_future(self._complete(topic, data, properties, keep)))
+        completion = self._complete(topic, data, properties, keep, expiry)
+        return asyncio.shield(asyncio.wrap_future(completion))
+
+    def keep_result(self, data: object = None, *, properties: Properties | None = None,
+                    keep: Duration = "1h") -> bool:
+        """complete() on `result_topic`. If the job has none, it does nothing and returns False."""
+        return self._keep_result(data, properties, keep).result()
+
+    def akeep_result(self, data: object = None, *, properties: Properties | None = None,
+                     keep: Duration = "1h") -> Awaitable[bool]:
+        """keep_result() for an async handler."""
+        return asyncio.shield(asyncio.wrap_future(self._keep_result(data, properties, keep)))
 
     def progress(self, topic: str, data: object = None, *, keep: Duration = "1h") -> bool:
         """Keeps a value for the client's result(), without completing the job.
@@ -158,6 +172,8 @@ class Job(Generic[T]):  # type: ignore[misc]
         if not self._running:
             return resolved(False)
         try:
+            if topic == self.result_topic:
+                raise ValueError("progress needs a topic other than that of the result")
             payload = to_payload(data, self._encode)
             return self._publish_progress(check_topic(topic), payload, keep_seconds(keep, payload))
         except Exception as error:
@@ -175,20 +191,30 @@ class Job(Generic[T]):  # type: ignore[misc]
     def _warn(self, text: str, *arguments: object) -> None:
         logging.getLogger("avocet_client").warning(text, *arguments)
 
+    def _keep_result(self, data: object, properties: Properties | None,
+                     keep: Duration) -> Future[bool]:
+        if self.result_topic is None:
+            return resolved(False)
+        return self._complete(self.result_topic, data, properties, keep, None)
+
     def _complete(self, topic: str, data: object, properties: Properties | None,
-                  keep: Duration | None) -> Future[bool]:
+                  keep: Duration | None, expiry: Duration | None) -> Future[bool]:
         if not self._running or self._completion:
             raise AvocetError("complete() works only once, while the job runs")
         try:
             self.result = Result(check_topic(topic), data, check_properties(properties))
             payload = to_payload(data, self._encode)
             keep_s = 0 if keep is None else keep_seconds(keep, payload)
-            self._completion = self._publish(self.result, payload, keep_s)
+            self._completion = self._publish(self.result, payload, keep_s, expiry_seconds(expiry))
         except Exception as error:  # kept, so that the job fails even if the handler ignores it
+            self._note_unstorable_result()
             self._completion = Future()
             self._completion.set_exception(error)
         return self._completion
 
-    def _publish(self, result: Result, payload: bytes, keep_s: int) -> Future[bool]:
+    def _note_unstorable_result(self) -> None:
+        self._is_result_unstorable = self.is_last_attempt = True
+
+    def _publish(self, result: Result, payload: bytes, keep_s: int, expiry_s: int) -> Future[bool]:
         """A job that no broker has delivered only records its result."""
         return resolved(True)

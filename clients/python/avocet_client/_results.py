@@ -5,21 +5,27 @@ subscribes with retained-lookup, so its SUBACK follows the topic's value or prov
 """
 import asyncio
 import contextlib
+import json
+from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 from ._connection import FAILURE, SUBSCRIBE, UNSUBSCRIBE, Answer, Connection, Message, Request
-from ._link import Link, Settings
-from ._threads import resolve, spawn, within
+from ._link import Link, Settings, caller_loop
+from ._threads import spawn, within
 from ._values import BROKER_PROPERTIES, Decoder
-from .errors import AvocetError, RefusedError, UnavailableError
+from .errors import AvocetError, JobFailedError, RefusedError, UnavailableError
 
 CALLS_MAX = 50_000
+REQUESTS_MAX = 1024  # unanswered ones; the others take less memory until they are encoded
 STALL_CHECK_S = 10  # a node without a quorum answers pings, but no SUBSCRIBE
 CLOSE_MAX_S = 0.5
 UNSUPPORTED = 0x83
+
+# Identifies a call, and gets its outcome.
+Done = Callable[[Message | AvocetError | None], None]
 
 
 class StoredResult:
@@ -47,56 +53,66 @@ class StoredResult:
         return self._data[0]
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class _Topic:
     name: str
-    calls: set["_Call"] = field(default_factory=set)
-    waiting: set["_Call"] = field(default_factory=set)  # the current connection has proved "none"
+    calls: dict[Done, "_Call"]
     latest: Message | None = None
     kept: Message | None = None  # the latest at QoS 0, at which a retained value is sent
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class _Call:
     topic: _Topic
-    outcome: asyncio.Future[Message | AvocetError | None]
+    done: Done
     may_wait: bool
     before: Message | None  # the topic's latest message when the call began
+    timer: asyncio.TimerHandle | None = None  # None once it has ended
+    is_waiting: bool = False  # the current connection has proved "none"
 
 
 class Results:
     def __init__(self, settings: Settings, loop: asyncio.AbstractEventLoop) -> None:
         self._link = Link(settings, self._on_ready, self._prepare)
         self._timeout_s = settings.timeout_s
+        self._decode = settings.decode
         self._loop = loop
         self._topics: dict[str, _Topic] = {}
         self._count = 0  # of calls
+        # A call subscribes, and a topic's name unsubscribes.
+        self._unsent: deque[_Call | str] = deque()
         self._sent = self._answered = 0  # requests, on the current connection
         self._connecting: asyncio.Task[None] | None = None
         self._failure: str | None = None  # why it takes no further call
 
-    async def read(self, name: str, wait_s: float) -> Message | None:
+    def read(self, name: str, wait_s: float, done: Done,
+             caller: asyncio.AbstractEventLoop | None) -> None:
         """After the wait, a call without a connection has the client's time-out to get one."""
         if self._failure or self._count >= CALLS_MAX:
-            raise _unavailable(name, self._failure or f"{CALLS_MAX} calls are already pending")
-        topic = self._topics.setdefault(name, _Topic(name))
-        call = _Call(topic, self._loop.create_future(), wait_s > 0, topic.latest)
-        timers = (self._loop.call_later(wait_s, self._end_wait, call),
-                  self._loop.call_later(wait_s + self._timeout_s, self._expire, call))
-        topic.calls.add(call)
+            done(_unavailable(name, self._failure or f"{CALLS_MAX} calls are already pending"))
+            return
+        topic = self._topics.setdefault(name, _Topic(name, {}))
+        call = topic.calls[done] = _Call(topic, done, wait_s > 0, topic.latest)
+        call.timer = self._loop.call_later(wait_s, self._end_wait, call)
         self._count += 1
-        try:
-            if connection := self._link.current:
-                self._subscribe(connection, call)
-            elif not self._connecting or self._connecting.done():
-                self._connecting = spawn(self._connect())
-            if isinstance(outcome := await call.outcome, AvocetError):
-                raise outcome
-            return outcome
-        finally:
-            for timer in timers:
-                timer.cancel()
-            self._forget(call)
+        if self._link.current:
+            self._send(call)
+        elif not self._connecting or self._connecting.done():
+            self._connecting = spawn(self._connect(caller))
+
+    def forget(self, name: str, done: Done) -> None:
+        if (topic := self._topics.get(name)) and (call := topic.calls.get(done)):
+            self._finish(call, None)
+
+    def interpret(self, message: Message | None) -> StoredResult | None:
+        """For any thread. Raises JobFailedError."""
+        if message and (reason := message.properties.get("job-failure")):
+            error = ""
+            with contextlib.suppress(ValueError, TypeError, KeyError):  # not the broker's
+                error = str(json.loads(message.payload)["error"])
+            raise JobFailedError(f"the job of {message.topic} has ended without a result "
+                                 f"({reason}){error and ': '}{error}", reason, error)
+        return StoredResult(message, self._decode) if message else None
 
     async def close(self) -> None:
         """Fails the pending calls, which could wait for hours, and disconnects."""
@@ -114,53 +130,54 @@ class Results:
         self._failure = why
         self._link.stop()
         for call in self._calls():
-            resolve(call.outcome, _unavailable(call.topic.name, why))
+            self._finish(call, _unavailable(call.topic.name, why))
 
     def _calls(self) -> list[_Call]:
-        return [call for topic in self._topics.values() for call in topic.calls]
+        return [call for topic in self._topics.values() for call in topic.calls.values()]
 
-    def _forget(self, call: _Call) -> None:
+    def _finish(self, call: _Call, outcome: Message | AvocetError | None) -> None:
+        assert call.timer
+        call.timer.cancel()
+        call.timer = None
         topic = call.topic
-        topic.calls.remove(call)
-        topic.waiting.discard(call)
+        del topic.calls[call.done]
         self._count -= 1
         if not topic.calls:
             del self._topics[topic.name]
-            if not self._failure and (connection := self._link.current):
-                self._send(connection, UNSUBSCRIBE, Message(topic.name, b"", {}), lambda _: None)
+            self._send(topic.name)
+        call.done(outcome)
 
     def _end_wait(self, call: _Call) -> None:
         """Asks again: the node may hang, or may have dropped the live message."""
         call.may_wait = False
-        if call in call.topic.waiting and (connection := self._link.current):
-            self._subscribe(connection, call)
+        call.timer = self._loop.call_later(self._timeout_s, self._expire, call)
+        if call.is_waiting:
+            self._send(call)
 
     def _expire(self, call: _Call) -> None:
         why = "the node did not answer in time" if self._link.current else self._link.problem
-        resolve(call.outcome, _unavailable(call.topic.name, why))
+        self._finish(call, _unavailable(call.topic.name, why))
 
-    async def _connect(self) -> None:
+    async def _connect(self, caller: asyncio.AbstractEventLoop | None) -> None:
+        caller_loop.set(caller)
         try:
             await self._link.connection()
         except AvocetError as error:
             for call in self._calls():
-                resolve(call.outcome, error)
+                self._finish(call, error)
 
     async def _prepare(self, connection: Connection) -> None:
         if connection.began_without_quorum:
             raise ConnectionError("this node has no quorum")
         connection.on_message = partial(self._receive, connection)
-        connection.on_end = self._on_end
 
     def _on_ready(self, connection: Connection) -> None:
         self._sent = self._answered = 0
+        self._unsent.clear()
         self._check_progress(connection, None)
         for call in self._calls():
-            self._subscribe(connection, call)
-
-    def _on_end(self) -> None:
-        for topic in self._topics.values():
-            topic.waiting.clear()
+            call.is_waiting = False
+            self._send(call)
 
     def _check_progress(self, connection: Connection, stalled_at: int | None) -> None:
         if self._answered == stalled_at:
@@ -169,39 +186,50 @@ class Results:
             self._loop.call_later(STALL_CHECK_S, self._check_progress, connection,
                                   self._answered if self._sent > self._answered else None)
 
-    def _send(self, connection: Connection, kind: int, message: Message,
-              then: Callable[[Answer], None]) -> None:
-        def answered(answer: Answer) -> None:
-            self._answered += 1
-            then(answer)
+    def _send(self, request: _Call | str) -> None:
+        """Without a connection it does nothing, because the next one repeats all calls."""
+        if not self._failure and (connection := self._link.current):
+            self._unsent.append(request)
+            self._send_unsent(connection)
 
-        self._sent += 1
-        connection.send(Request(message, 0, answered, kind))
+    def _send_unsent(self, connection: Connection) -> None:
+        while self._unsent and self._sent - self._answered < REQUESTS_MAX:
+            request = self._unsent.popleft()
+            if isinstance(request, str):
+                kind, message = UNSUBSCRIBE, Message(request, b"", {})
+            elif request.timer:
+                kind, message = SUBSCRIBE, Message(
+                    request.topic.name, b"", {"retained-lookup": "true"}, is_marked=True)
+            else:
+                continue
+            self._sent += 1
+            answered = partial(self._on_answer, connection, request)
+            connection.send(Request(message, 0, answered, kind))
 
-    def _subscribe(self, connection: Connection, call: _Call) -> None:
-        message = Message(call.topic.name, b"", {"retained-lookup": "true"}, is_marked=True)
-        self._send(connection, SUBSCRIBE, message, partial(self._on_suback, connection, call))
+    def _on_answer(self, connection: Connection, request: _Call | str, answer: Answer) -> None:
+        self._answered += 1
+        if isinstance(request, _Call) and request.timer:
+            self._on_suback(request, answer)
+        self._send_unsent(connection)
 
-    def _on_suback(self, connection: Connection, call: _Call, answer: Answer) -> None:
+    def _on_suback(self, call: _Call, answer: Answer) -> None:
         topic, sent = call.topic, answer.properties.get("retained-sent")
-        if call.outcome.done():
-            return
         if answer.code >= FAILURE:
-            resolve(call.outcome, answer.refusal(topic.name))
+            self._finish(call, answer.refusal(topic.name))
         elif sent == "retry":
-            self._subscribe(connection, call)
+            self._send(call)
         elif sent == "true" and topic.kept:
-            resolve(call.outcome, topic.kept)
+            self._finish(call, topic.kept)
         elif sent != "false":
             why = ("the node has sent it under another topic" if sent == "true"
                    else "the node cannot prove that there is none; upgrade it to Avocet 0.9.0")
-            resolve(call.outcome, RefusedError(f"cannot read {topic.name}: {why}", UNSUPPORTED))
+            self._finish(call, RefusedError(f"cannot read {topic.name}: {why}", UNSUPPORTED))
         elif not call.may_wait:
-            resolve(call.outcome, None)
+            self._finish(call, None)
         elif topic.latest is not call.before:
-            resolve(call.outcome, topic.latest)
+            self._finish(call, topic.latest)
         else:
-            topic.waiting.add(call)
+            call.is_waiting = True
 
     def _receive(self, connection: Connection, message: Message) -> None:
         if not message.is_marked:  # a plugin has subscribed the connection, perhaps to jobs
@@ -212,8 +240,8 @@ class Results:
             topic.latest = message
             if not message.packet_id:
                 topic.kept = message
-            while topic.waiting:
-                resolve(topic.waiting.pop().outcome, message)
+            for call in [call for call in topic.calls.values() if call.is_waiting]:
+                self._finish(call, message)
 
 
 def _unavailable(topic: str, why: str) -> UnavailableError:

@@ -6,7 +6,7 @@ import inspect
 import sys
 import types
 import typing
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -129,7 +129,10 @@ def handler_data_type(handler: Callable[..., object]) -> Any:
     function: Any = inspect.unwrap(getattr(handler, "func", handler))  # also of a partial
     scope = getattr(function if hasattr(function, "__globals__") else function.__call__,
                     "__globals__", {})
-    return data_type_of(_resolve(annotation, scope))
+    kind = _resolve(annotation, scope)
+    if data_type_of(kind) is Any and typing.get_origin(kind) in (list, Sequence, Iterable):
+        kind, = typing.get_args(kind)  # of a batch
+    return data_type_of(kind)
 
 
 def data_type_of(job_type: Any) -> Any:

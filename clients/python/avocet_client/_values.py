@@ -29,7 +29,8 @@ NOT_IN_FILTER = re.compile(r"^\$(queue|share)/|#.|[^/][+#]|\+[^/]")
 BROKER_PROPERTIES = frozenset((
     "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
     "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times", "delayed-until",
-    "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished"))
+    "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished",
+    "job-result-topic", "job-failure", "retained-expiry"))
 
 
 def integer(what: str, value: int, least: int, most: int) -> int:
@@ -66,11 +67,20 @@ def check_dedup_id(dedup_id: str | None) -> str | None:
     return None if dedup_id is None else text("dedup_id", dedup_id, 128)
 
 
+def _seconds(what: str, value: Duration) -> int:
+    return math.ceil(milliseconds(what, value, 1000, 3650 * DAY_MS) / 1000)
+
+
 def keep_seconds(keep: Duration, payload: bytes) -> int:
     """The broker counts whole seconds, and takes an empty payload for a deletion."""
     if not payload:
         raise ValueError("with keep, the payload must not be empty")
-    return math.ceil(milliseconds("keep", keep, 1000, 3650 * DAY_MS) / 1000)
+    return _seconds("keep", keep)
+
+
+def expiry_seconds(expiry: Duration | None) -> int:
+    """0 is no expiry."""
+    return 0 if expiry is None else _seconds("expiry", expiry)
 
 
 def check_properties(properties: Properties | None) -> dict[str, str]:
@@ -104,6 +114,10 @@ def check_topic(topic: str) -> str:
             and topic[0] != "$" and "+" not in topic and "#" not in topic):
         return topic  # the usual case, at a third of the cost
     return _levels("topic", topic, NOT_IN_TOPIC)
+
+
+def check_result_topic(topic: str) -> str:
+    return check_topic(text("result topic", topic, 1024))
 
 
 def check_reply_prefix(prefix: str) -> str:

@@ -6,16 +6,17 @@ import functools
 import logging
 import shlex
 from collections import OrderedDict
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from ._claims import Claims
+from ._collector import Collector
 from ._connection import FAILURE, MAX_DELIVERIES, Connection, Message
 from ._delivery import Delivery, Identity, jobs_to_report
 from ._failure import Backoff, Failure, RetryPolicy
-from ._handler import Handler, Invocation, calling_job
+from ._handler import Invocation, calling_job, for_batch
 from ._inheritance import Inheritance, run_beside
 from ._link import Link, Settings
 from ._threads import Mailbox, Pool, resolve, spawn, uncancellable
@@ -51,7 +52,8 @@ def seconds_or_none(what: str, value: Duration | None) -> float | None:
 class WorkOptions:
     def __init__(self, filters: str | Iterable[str], group: str | None, concurrency: int,
                  time_limit: Duration, stop_timeout: Duration | None, attempts: int | None,
-                 backoff: Backoff | None, share_connections: bool, reply_prefix: str) -> None:
+                 backoff: Backoff | None, share_connections: bool, reply_prefix: str,
+                 batch_wait_s: float | None = None) -> None:
         prefix = "$queue/" if group is None else f"$share/{check_group(group)}/"
         self.filters = [check_filter(each)
                         for each in ([filters] if isinstance(filters, str) else filters)]
@@ -59,6 +61,8 @@ class WorkOptions:
         if not self.subscriptions:
             raise ValueError("work() needs at least one filter")
         self.concurrency = integer("concurrency", concurrency, 1, 1024)
+        self.batch_wait_s = batch_wait_s  # None: the handler takes one job
+        self.handlers = concurrency if batch_wait_s is None else 1  # that run at a time
         self.limit_ms = milliseconds("time_limit", time_limit, 1, 24 * DAY_MS)
         self.stop_timeout_s = seconds_or_none("stop_timeout", stop_timeout)
         self.retries = RetryPolicy(attempts, backoff)
@@ -78,7 +82,7 @@ class Consumer:
     Any thread may call the public methods.
     """
 
-    def __init__(self, settings: Settings, options: WorkOptions, handler: Handler,
+    def __init__(self, settings: Settings, options: WorkOptions, handler: Callable[[Any], object],
                  handler_loop: asyncio.AbstractEventLoop, context: contextvars.Context,
                  background: bool) -> None:
         self.link = Link(settings, self._on_ready, self._prepare, background)
@@ -90,7 +94,7 @@ class Consumer:
         self._handler = handler
         self._log = settings.log
         self._inheritance = Inheritance(
-            context, options.concurrency, options.share_connections, handler_loop,
+            context, options.handlers, options.share_connections, handler_loop,
             functools.partial(self._log.write, logging.WARNING, "%s %s", self._name))
         self._context = self._inheritance.context
         self._data_type: Any = Any
@@ -106,6 +110,8 @@ class Consumer:
         self._network, self._handlers = Mailbox(self._loop), Mailbox(handler_loop)
         self._pool = Pool()
         self._claims = Claims()
+        self._collector = None if options.batch_wait_s is None else Collector(
+            options.concurrency, options.batch_wait_s, self._invoke)
         self._waiting: OrderedDict[Delivery, None] = OrderedDict()
         # The jobs that have a slot. Another delivery of one of them waits for it.
         self._active: dict[Identity, Delivery] = {}
@@ -137,7 +143,7 @@ class Consumer:
         if not self.link.current:
             return WorkerStatus("refused" if self.link.is_refused else "connecting", running,
                                 self.link.problem)
-        if self._overdue <= concurrency and len(self._lost_jobs()) < concurrency:
+        if self._overdue <= self._options.handlers and len(self._lost_jobs()) < concurrency:
             return WorkerStatus("working", running)
         return WorkerStatus("paused", running, "handlers that were told to stop are running")
 
@@ -175,6 +181,8 @@ class Consumer:
             self._loop.call_later(timeout_s, resolve, self._deadline, None)
         if not self._closing:
             self._closing = True
+            if self._collector:
+                self._collector.stop_waiting()
             self._spawn(self._close())
 
     async def _close(self) -> None:
@@ -273,7 +281,7 @@ class Consumer:
 
     def _wanted_jobs(self, current: int) -> int:
         """The job-concurrency to subscribe with, or 0 to leave. `current` is the present one."""
-        if self._closing or self._overdue > self._options.concurrency:
+        if self._closing or self._overdue > self._options.handlers:
             awaited = len(self._claims.awaited())  # it subscribes only to get these back
             return awaited and max(awaited, current)
         resent = {job.identity for job in self._waiting}
@@ -438,13 +446,19 @@ class Consumer:
             copy.acknowledge()
 
     async def _run(self, job: Delivery) -> BaseException | None:
-        concurrency, limit_ms = self._options.concurrency, self._options.limit_ms
         if self._options.retries.is_last(job.attempt - 1):
             return AvocetError(f"the job has used its {self._options.retries.attempts} attempts")
+        return await (self._collector.add(job) if self._collector else self._invoke([job]))
+
+    async def _invoke(self, jobs: list[Delivery]) -> BaseException | None:
+        concurrency, limit_ms = self._options.handlers, self._options.limit_ms
         if len(self._in_time) + self._overdue >= 2 * concurrency:  # it came before the UNSUBACK
+            for job in jobs:
+                job.expire()
             await self._watch_claims()  # leave first, or each failure would bring the next job
             return AvocetError("too many handlers are running past their time limit")
-        invocation = Invocation(self._handler, self._settings.around, job, self._network,
+        handler = for_batch(self._handler, list(jobs)) if self._collector else self._handler
+        invocation = Invocation(handler, self._settings.around, jobs[0], self._network,
                                 self._handlers, self._inheritance)
         invocation.start(self._pool)
         self._in_time.add(invocation)
@@ -452,7 +466,8 @@ class Consumer:
         self._in_time.remove(invocation)
         if invocation.ended.done():
             return invocation.ended.result()
-        job.expire()
+        for job in jobs:
+            job.expire()
         invocation.cancel()
         self._overdue += 1
         self._spawn(self._watch_overdue(invocation))

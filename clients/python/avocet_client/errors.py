@@ -30,6 +30,18 @@ class UnknownOutcomeError(AvocetError):
         self.dedup_id = dedup_id
 
 
+class JobFailedError(AvocetError):
+    """The job that result() asks for has ended without a result.
+
+    `reason` is the broker's, such as "max_deliveries". `error` is the job's last one, or "".
+    """
+
+    def __init__(self, message: str, reason: str = "", error: str = "") -> None:
+        super().__init__(message)
+        self.reason = reason
+        self.error = error
+
+
 class PermanentError(AvocetError):
     """Raised by a handler to make its job a dead letter at once."""
     _names_its_cause = False  # in its message

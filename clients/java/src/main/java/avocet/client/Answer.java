@@ -83,6 +83,12 @@ record Answer(int code, String reason, Map<String, String> properties) {
     return code == QUOTA && !reason.contains("message_size_limit");
   }
 
+  /** Returns whether every repeat of the message would be refused too. */
+  boolean isFinal() {
+    return code == TOPIC_INVALID || code == TOO_LARGE || code == RETAIN_UNAVAILABLE
+        || code == QUOTA && !lacksSpace();
+  }
+
   RefusedException refusal(String what) {
     return new RefusedException(what + " was refused: " + reason, code);
   }

@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -70,6 +71,16 @@ public final class AsyncClient {
     return start(Call.enqueue(message, delay, codec()));
   }
 
+  /** See {@link AvocetClient#publish(String, Object)}. */
+  public CompletableFuture<PublishOutcome> publish(String topic, Object data) {
+    return publish(Message.of(topic, data));
+  }
+
+  /** See {@link AvocetClient#publish(Message)}. */
+  public CompletableFuture<PublishOutcome> publish(Message message) {
+    return start(Call.publish(message, codec()));
+  }
+
   /** See {@link AvocetClient#enqueueMany(Iterable)}. Another thread reads the messages. */
   public CompletableFuture<List<ItemResult>> enqueueMany(Iterable<Message> messages) {
     return enqueueMany(messages, Duration.ZERO);
@@ -127,8 +138,27 @@ public final class AsyncClient {
 
   /** See {@link AvocetClient#work(WorkOptions, Handler)}. A job ends when its handler returns. */
   public CompletableFuture<Void> work(WorkOptions options, Handler handler) {
+    return join(options, forOneJob(handler), OptionalLong.empty());
+  }
+
+  /** See {@link AvocetClient#workBatch}. */
+  public CompletableFuture<Void> workBatch(
+      WorkOptions options, int size, Duration wait, BatchHandler handler) {
+    Checks.require(options.concurrency == 1, "workBatch() runs one batch at a time");
+    Checks.range("size", size, 1, 1024);
+    return join(options.withConcurrency(size), Objects.requireNonNull(handler, "handler"),
+        OptionalLong.of(Checks.milliseconds("wait", wait, 0, Checks.DAY_MS)));
+  }
+
+  private static BatchHandler forOneJob(Handler handler) {
+    Objects.requireNonNull(handler, "handler");
+    return jobs -> handler.handle(jobs.get(0));
+  }
+
+  private CompletableFuture<Void> join(
+      WorkOptions options, BatchHandler handler, OptionalLong batchWaitMs) {
     try {
-      Consumer worker = startWorker(options, handler, false);
+      Consumer worker = startWorker(options, handler, batchWaitMs, false);
       return new ApplicationFuture<>(
           worker.started().exceptionallyCompose(error -> failAfter(worker.stop(), error)));
     } catch (UnavailableException closed) {
@@ -138,7 +168,7 @@ public final class AsyncClient {
 
   /** See {@link AvocetClient#worker}. */
   public Worker worker(WorkOptions options, Handler handler) {
-    return new Worker(startWorker(options, handler, true));
+    return new Worker(startWorker(options, forOneJob(handler), OptionalLong.empty(), true));
   }
 
   /** See {@link AvocetClient#status}. */
@@ -204,13 +234,12 @@ public final class AsyncClient {
   }
 
   private synchronized Consumer startWorker(
-      WorkOptions options, Handler handler, boolean background) {
-    Objects.requireNonNull(handler, "handler");
+      WorkOptions options, BatchHandler handler, OptionalLong batchWaitMs, boolean background) {
     if (closing != null || failure != null) {
       throw new UnavailableException(Objects.requireNonNullElse(failure, Link.CLOSED));
     }
     Runnable warnIfEarly = Startup.watch();
-    var worker = new Consumer(settings, network, options, handler, () -> {
+    var worker = new Consumer(settings, network, options, handler, batchWaitMs, () -> {
       IN_HANDLER_OF.set(this);
       warnIfEarly.run();
     });

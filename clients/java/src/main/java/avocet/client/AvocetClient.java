@@ -49,6 +49,16 @@ public final class AvocetClient implements AutoCloseable {
     return async.await(Call.enqueue(message, delay, async.codec()));
   }
 
+  /** Sends a message to all subscribers, such as a device's session. It needs no group. */
+  public PublishOutcome publish(String topic, Object data) {
+    return publish(Message.of(topic, data));
+  }
+
+  /** Sends a message that has an expiry, properties or a deduplication id. */
+  public PublishOutcome publish(Message message) {
+    return async.await(Call.publish(message, async.codec()));
+  }
+
   /**
    * Enqueues each message, and returns each one's result, in their order. It is not one
    * transaction. It reads the messages as there is room for them. Once one has had no answer within
@@ -102,7 +112,8 @@ public final class AvocetClient implements AutoCloseable {
 
   /**
    * Returns what a job has kept on this topic. It is never empty for a value that was kept before
-   * the call, and has not expired.
+   * the call, and has not expired. Throws JobFailedException if the job that names this topic has
+   * ended without a result.
    */
   public Optional<StoredResult> result(String topic) {
     return result(topic, Duration.ZERO);
@@ -126,6 +137,16 @@ public final class AvocetClient implements AutoCloseable {
   /** Runs the handler for each job until close(). Returns when it has joined the groups. */
   public void work(WorkOptions options, Handler handler) {
     Futures.await(async.work(options, handler), null);
+  }
+
+  /**
+   * Like work(), but the handler gets a list of up to {@code size} jobs, one list at a time. It
+   * starts when the list is full, or its first job has waited for {@code wait}. If it throws, it
+   * runs again for each half, so only a job that fails alone uses an attempt. RetryException and
+   * the time limit fail the whole list.
+   */
+  public void workBatch(WorkOptions options, int size, Duration wait, BatchHandler handler) {
+    Futures.await(async.workBatch(options, size, wait, handler), null);
   }
 
   /** Like work(), but returns the worker at once. It tries to connect until it is stopped. */

@@ -32,6 +32,16 @@ record Call<T>(Packet packet, Function<Answer, T> result,
         message.dedupId() == null ? answer -> Outcome.ACCEPTED : Answer::outcome);
   }
 
+  static Call<PublishOutcome> publish(Message message, Codec codec) {
+    return new Call<>(repeatable(message.toPacket("", codec)), answer -> {
+      if (answer.code() == Answer.NO_MATCH) {
+        return PublishOutcome.UNMATCHED;
+      }
+      return message.dedupId() != null && answer.outcome() == Outcome.DUPLICATE
+          ? PublishOutcome.DUPLICATE : PublishOutcome.ACCEPTED;
+    });
+  }
+
   static Call<Outcome> schedule(String name, Message message, Schedule schedule, Codec codec) {
     return new Call<>(repeatable(schedule.toPacket(name, message, codec)), Answer::outcome,
         answer -> whyNotSet(answer, message.dedupId())

@@ -15,7 +15,8 @@ final class Checks {
   static final Set<String> BROKER_PROPERTIES = Set.of(
       "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
       "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times",
-      "delayed-until", "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished");
+      "delayed-until", "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished",
+      UserProperties.RESULT_TOPIC, "job-failure", "retained-expiry");
 
   private static final int LEVELS_MAX = 198; // the broker's fixed limit, less a prefix
   private static final Pattern NOT_IN_MQTT =
@@ -45,6 +46,11 @@ final class Checks {
   static long milliseconds(String what, Duration value, long min, long max) {
     require(value != null, what + " must not be null");
     return range(what + " in milliseconds", TimeUnit.MILLISECONDS.convert(value), min, max);
+  }
+
+  /** The broker counts whole seconds. */
+  static long seconds(String what, Duration value) {
+    return (milliseconds(what, value, 1000, 3650 * DAY_MS) + 999) / 1000;
   }
 
   static String text(String what, String value, int maxBytes) {

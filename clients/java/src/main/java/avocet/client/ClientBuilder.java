@@ -29,7 +29,7 @@ public final class ClientBuilder {
   private int keepAliveS = 30;
   private long maxPendingBytes = 64 << 20;
   private Hook around;
-  private Codec codec = Codec.json();
+  private Codec codec = Codec.strictJson();
 
   ClientBuilder(String... urls) {
     Checks.require(urls.length > 0, "a client needs at least one URL");
@@ -105,7 +105,7 @@ public final class ClientBuilder {
     return this;
   }
 
-  /** Replaces {@link Codec#json()}. */
+  /** Replaces {@link Codec#strictJson()}. */
   public ClientBuilder codec(Codec codec) {
     this.codec = Objects.requireNonNull(codec, "codec");
     return this;

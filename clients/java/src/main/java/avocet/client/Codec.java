@@ -13,19 +13,19 @@ public interface Codec {
   <T> T decode(byte[] payload, Class<T> type) throws IOException;
 
   /**
-   * Returns a codec like {@link #json()} that rejects a missing or null value of a primitive type,
-   * and a number in place of an enum constant's name. Both codecs write the same payloads.
+   * Returns the default: JSON with times in ISO 8601. It ignores unknown fields. It rejects a
+   * missing or null value of a primitive type, and a number in place of an enum constant's name.
    */
   static Codec strictJson() {
     return JsonCodec.STRICT;
   }
 
   /**
-   * Returns the default: JSON with times in ISO 8601. Unknown fields are ignored. A missing number
-   * is read as 0, so prefer {@link #strictJson()}.
+   * Returns a codec that writes the same payloads as {@link #strictJson()}, but reads a missing
+   * number as 0, and a number as the enum constant at that position.
    */
   static Codec json() {
-    return JsonCodec.DEFAULT;
+    return JsonCodec.LENIENT;
   }
 
   /** Returns a codec that uses the application's own mapper. */

@@ -57,6 +57,7 @@ final class Connection {
   private int window;
   private int maxPacketSize;
   private boolean canRetain;
+  private String mountPoint; // of its listener, or null
   private boolean kicked;
   private volatile boolean redirected;
   private volatile boolean beganWithoutQuorum;
@@ -137,10 +138,10 @@ final class Connection {
     return request(packet.payload().length, () -> {
       onSend.run();
       var publish = client.publishWith().topic(packet.topic()).qos(MqttQos.AT_LEAST_ONCE)
-          .correlationData(packet.correlation())
+          .correlationData(packet.correlation()).retain(packet.keepS() > 0)
           .payload(packet.payload()).userProperties(UserProperties.of(packet.properties()));
-      return packet.keepS() == 0
-          ? publish.send() : publish.retain(true).messageExpiryInterval(packet.keepS()).send();
+      return packet.expiryS() == 0
+          ? publish.send() : publish.messageExpiryInterval(packet.expiryS()).send();
     });
   }
 
@@ -151,12 +152,11 @@ final class Connection {
   }
 
   CompletableFuture<Answer> subscribe(String filter, Map<String, String> properties) {
-    return request(0, () -> client.subscribeWith().topicFilter(filter).qos(MqttQos.AT_LEAST_ONCE)
-        .userProperties(UserProperties.of(properties)).send());
+    return request(0, () -> wire.subscribe(filter, properties));
   }
 
   CompletableFuture<Answer> unsubscribe(String filter) {
-    return request(0, () -> client.unsubscribeWith().topicFilter(filter).send());
+    return request(0, () -> wire.unsubscribe(filter));
   }
 
   void acknowledge(int packetId) {
@@ -198,7 +198,7 @@ final class Connection {
   private void attach() {
     wire = new Wire(client, (packet, packetId) -> {
       if (!ended.isDone()) {
-        receiver.accept(packet, packetId);
+        receiver.accept(mountPoint == null ? packet : packet.unmounted(mountPoint), packetId);
       }
     });
     if (ended.isDone()) {
@@ -223,6 +223,7 @@ final class Connection {
     Objects.requireNonNull(wire, "this version of hivemq-mqtt-client is not supported");
     window = Math.min(connack.getRestrictions().getReceiveMaximum(), WINDOW_MAX);
     maxPacketSize = connack.getRestrictions().getMaximumPacketSize();
+    mountPoint = properties.get("job-mount-point");
     canRetain = connack.getRestrictions().isRetainAvailable();
     network.repeatUntil(ended, PING_INTERVAL_MS, this::ping);
   }

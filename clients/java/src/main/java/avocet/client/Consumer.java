@@ -5,6 +5,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -36,7 +37,9 @@ final class Consumer {
   private final Network network;
   private final Codec codec;
   private final WorkOptions options;
-  private final Handler handler;
+  private final BatchHandler handler;
+  private final Collector collector; // null if the handler takes one job
+  private final int handlers; // that run at a time
   private final Hook around;
   private final Runnable onEnter;
   private final Retries retries;
@@ -63,11 +66,14 @@ final class Consumer {
   private volatile int overdue;
 
   /** {@code onEnter} runs on a handler's thread, before the hook. */
-  Consumer(Settings settings, Network network, WorkOptions options, Handler handler,
-      Runnable onEnter) {
+  Consumer(Settings settings, Network network, WorkOptions options, BatchHandler handler,
+      OptionalLong batchWaitMs, Runnable onEnter) {
     this.network = network;
     this.options = options;
     this.handler = handler;
+    collector = batchWaitMs.isEmpty() ? null
+        : new Collector(network, options.concurrency, batchWaitMs.getAsLong(), this::invoke);
+    handlers = collector == null ? options.concurrency : 1;
     this.onEnter = () -> {
       IN_HANDLER_OF.set(this);
       onEnter.run();
@@ -100,7 +106,7 @@ final class Consumer {
     } else if (link.current() == null) {
       return new WorkerStatus(
           link.isRefused() ? State.REFUSED : State.CONNECTING, running, link.problem());
-    } else if (overdue <= options.concurrency && lostJobs().size() < options.concurrency) {
+    } else if (overdue <= handlers && lostJobs().size() < options.concurrency) {
       return new WorkerStatus(State.WORKING, running, null);
     }
     return new WorkerStatus(State.PAUSED, running, "handlers that were told to stop are running");
@@ -150,6 +156,9 @@ final class Consumer {
       return;
     }
     closing = true;
+    if (collector != null) {
+      collector.stopWaiting();
+    }
     if (link.current() == null && active.isEmpty()) {
       link.stop();
     }
@@ -258,7 +267,7 @@ final class Consumer {
 
   /** Returns the job-concurrency to subscribe with, or 0 to leave. It takes the present one. */
   private int wantedJobs(int current) {
-    if (closing || overdue > options.concurrency) {
+    if (closing || overdue > handlers) {
       int awaited = claims.awaited().size(); // it subscribes only to get these back
       return awaited == 0 ? 0 : Math.max(awaited, current);
     }
@@ -390,21 +399,30 @@ final class Consumer {
       return CompletableFuture.completedFuture(
           new AvocetException("the job has used its " + options.attempts + " attempts"));
     }
-    if (inTime.size() + overdue >= 2 * options.concurrency) { // the job came before the UNSUBACK
+    return collector != null ? collector.add(delivery) : invoke(List.of(delivery));
+  }
+
+  /** The hook gets the first job. */
+  private CompletableFuture<Throwable> invoke(List<Delivery> deliveries) {
+    List<Job> jobs = deliveries.stream().map(delivery -> delivery.job).toList();
+    if (inTime.size() + overdue >= 2 * handlers) { // the job came before the UNSUBACK
+      jobs.forEach(Job::abandon);
       // Leave first, or each failure would bring the next job.
       return watchClaims().thenApply(
           ignored -> new AvocetException("too many handlers are running past their time limit"));
     }
-    var invocation = new Invocation(handler, around, delivery, onEnter);
+    var invocation = new Invocation(
+        first -> handler.handle(collector == null ? List.of(first) : jobs),
+        around, deliveries.get(0), jobs.size() == 1, onEnter);
     var outcome = new CompletableFuture<Throwable>();
     inTime.add(invocation);
     Future<?> limit = network.after(options.limitMs, () -> {
       inTime.remove(invocation);
-      job.end();
+      jobs.forEach(Job::end);
       var error =
           new AvocetException("the job exceeded its time limit of " + options.limitMs + " ms");
-      delivery.interrupt(error, false);
-      job.abandon();
+      deliveries.forEach(delivery -> delivery.interrupt(error, false));
+      jobs.forEach(Job::abandon);
       watchOverdue(invocation);
       // A handler that obeys the interrupt logs the error itself, in the context of its hook.
       CompletableFuture<?> ended = around == null ? Futures.done()
@@ -424,7 +442,7 @@ final class Consumer {
 
   private void watchOverdue(Invocation invocation) {
     invocation.interrupt();
-    if (overdue++ == options.concurrency) {
+    if (overdue++ == handlers) {
       Log.error("the worker of " + String.join(", ", options.subscriptions())
           + " pauses: " + overdue + " handlers are running past their time limit", null);
     }

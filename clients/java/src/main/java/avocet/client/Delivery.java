@@ -314,7 +314,8 @@ final class Delivery {
       if (lost) {
         return CompletableFuture.completedFuture(false);
       }
-      var reply = new Packet(topic, payload, Map.of(), null, null, request.correlation(), 0, false);
+      var reply =
+          new Packet(topic, payload, Map.of(), null, null, request.correlation(), 0, 0, false);
       return connection.publish(reply, () -> {}).thenApply(answer -> {
         answer.requireSuccess(topic);
         return answer.code() != Answer.NO_MATCH;

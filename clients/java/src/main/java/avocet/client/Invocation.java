@@ -8,6 +8,7 @@ final class Invocation implements Runnable {
   private final Handler handler;
   private final Hook around;
   private final Delivery delivery;
+  private final boolean isAlone; // otherwise its job may run again, in a smaller batch
   private final Runnable onEnter;
   private final CompletableFuture<Throwable> ended = new CompletableFuture<>();
   private volatile boolean succeeded;
@@ -16,10 +17,11 @@ final class Invocation implements Runnable {
   private boolean interrupted; // guarded by this
 
   /** The hook can be null. {@code onEnter} runs first on the handler's thread. */
-  Invocation(Handler handler, Hook around, Delivery delivery, Runnable onEnter) {
+  Invocation(Handler handler, Hook around, Delivery delivery, boolean isAlone, Runnable onEnter) {
     this.handler = handler;
     this.around = around;
     this.delivery = delivery;
+    this.isAlone = isAlone;
     this.onEnter = onEnter;
   }
 
@@ -45,7 +47,9 @@ final class Invocation implements Runnable {
     synchronized (this) {
       thread = null;
     }
-    delivery.job.end();
+    if (isAlone) {
+      delivery.job.end();
+    }
     ended.complete(error);
   }
 
@@ -83,7 +87,9 @@ final class Invocation implements Runnable {
 
   /** Only this thread has the hook's context. An appender that hangs does not keep the job. */
   private void logInsideHook(Throwable error) {
-    delivery.logHere(error, () -> ended.complete(error));
+    if (isAlone) {
+      delivery.logHere(error, () -> ended.complete(error));
+    }
   }
 
   private static boolean isExit(StackTraceElement frame) {

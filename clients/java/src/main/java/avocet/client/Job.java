@@ -27,6 +27,7 @@ public final class Job {
   private final List<Object> replies = new ArrayList<>();
   private final Object lock = new Object(); // for `replies`, `completion` and `ended`
   private volatile boolean abandoned;
+  private volatile boolean resultUnstorable;
   private volatile Instant due;
   private volatile Boolean lastAttempt;
   private volatile Message result;
@@ -48,7 +49,7 @@ public final class Job {
 
   /** Returns a job for a handler's unit test. Completing it only sets {@link #result()}. */
   public static Job of(String topic, Object data) {
-    return of(Message.of(topic, data), 1, Codec.json());
+    return of(Message.of(topic, data), 1, Codec.strictJson());
   }
 
   /** Returns a job for a unit test, with properties, a later attempt or another codec. */
@@ -117,6 +118,11 @@ public final class Job {
     return abandoned;
   }
 
+  /** Returns the topic on which its producer reads the result. */
+  public Optional<String> resultTopic() {
+    return Optional.ofNullable(packet.properties().get(UserProperties.RESULT_TOPIC));
+  }
+
   /** Returns the message with which the handler has completed the job. */
   public Optional<Message> result() {
     return Optional.ofNullable(result);
@@ -153,6 +159,16 @@ public final class Job {
     return startCompletion(() -> message, plain -> plain.keptFor(keep));
   }
 
+  /** Keeps the result for an hour. */
+  public boolean keepResult(Object data) {
+    return keepResult(data, Duration.ofHours(1));
+  }
+
+  /** Completes the job on its {@link #resultTopic()}. Without one, it only returns false. */
+  public boolean keepResult(Object data, Duration keep) {
+    return resultTopic().map(topic -> complete(topic, data, keep)).orElse(false);
+  }
+
   /** Keeps a value for an hour. */
   public boolean progress(String topic, Object data) {
     return progress(topic, data, Duration.ofHours(1));
@@ -170,7 +186,10 @@ public final class Job {
       }
     }
     try {
-      Packet value = Message.of(topic, data).toPacket("", codec).keptFor(keep);
+      Checks.require(!resultTopic().equals(Optional.of(topic)),
+          "progress needs a topic other than that of the result");
+      Checks.seconds("keep", keep);
+      Packet value = Message.of(topic, data).withExpiry(keep).toPacket("", codec).keptFor(keep);
       return Futures.await(progressKeeper.apply(value), null);
     } catch (RuntimeException e) {
       if (hasProgressFailed.compareAndSet(false, true)) {
@@ -221,12 +240,30 @@ public final class Job {
     abandoned = true;
   }
 
+  /** Another attempt would then only repeat the work. */
+  boolean isResultUnstorable() {
+    return resultUnstorable;
+  }
+
+  boolean isCompleting() {
+    synchronized (lock) {
+      return completion != null;
+    }
+  }
+
   /** Refuses later completions. Returns the one that has begun, or null. */
   CompletableFuture<Boolean> end() {
     synchronized (lock) {
       ended = true;
       return completion;
     }
+  }
+
+  /** Any error but the library's is from the check or the encoding of the result. */
+  private static boolean wouldRepeat(Throwable failure) {
+    return failure instanceof RefusedException refusal
+        ? new Answer(refusal.code(), refusal.getMessage(), Map.of()).isFinal()
+        : !(failure instanceof AvocetException);
   }
 
   private static PermanentException undecodable(String message, Exception cause) {
@@ -247,6 +284,11 @@ public final class Job {
     Futures.forward(Futures.attempt(() -> {
       result = message.get();
       return publisher.apply(keep.apply(result.toPacket("", codec)));
+    }).whenComplete((first, failure) -> {
+      if (failure != null && wouldRepeat(Futures.unwrap(failure))) {
+        resultUnstorable = true;
+        lastAttempt = true;
+      }
     }), begun);
     return new ApplicationFuture<>(begun);
   }

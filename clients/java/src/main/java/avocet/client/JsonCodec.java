@@ -11,7 +11,7 @@ import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import java.io.IOException;
 
 record JsonCodec(ObjectMapper mapper) implements Codec {
-  static final Codec DEFAULT = new JsonCodec(defaults().build());
+  static final Codec LENIENT = new JsonCodec(defaults().build());
   static final Codec STRICT = new JsonCodec(defaults()
       .addModule(new SimpleModule().setDeserializerModifier(new RequiredPrimitives()))
       .enable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)

@@ -1,6 +1,7 @@
 package avocet.client;
 
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
@@ -13,8 +14,11 @@ import java.util.Objects;
  * @param data a byte array is sent unchanged, and anything else through the client's codec
  * @param properties such as {@code traceparent}, or the key of a fair or ordered group
  * @param dedupId a second message with this id is dropped as a duplicate; can be null
+ * @param result the topic on which a job's result or its failure is kept; can be null
+ * @param expiry the message is dropped if it has to wait for longer in the cluster; can be null
  */
-public record Message(String topic, Object data, Map<String, String> properties, String dedupId) {
+public record Message(String topic, Object data, Map<String, String> properties, String dedupId,
+    String result, Duration expiry) {
   /** Throws IllegalArgumentException for anything that MQTT or the broker does not allow. */
   public Message {
     Checks.topic(topic);
@@ -23,6 +27,17 @@ public record Message(String topic, Object data, Map<String, String> properties,
     if (dedupId != null) {
       Checks.text("dedupId", dedupId, 128);
     }
+    if (result != null) {
+      Checks.topic(Checks.text("result topic", result, 1024));
+    }
+    if (expiry != null) {
+      Checks.seconds("expiry", expiry);
+    }
+  }
+
+  /** Constructs a message without a result topic and an expiry. */
+  public Message(String topic, Object data, Map<String, String> properties, String dedupId) {
+    this(topic, data, properties, dedupId, null, null);
   }
 
   /** Returns a message without properties and deduplication id. */
@@ -39,12 +54,25 @@ public record Message(String topic, Object data, Map<String, String> properties,
   public Message withProperties(Map<String, String> added) {
     var all = new HashMap<>(properties);
     all.putAll(added);
-    return new Message(topic, data, all, dedupId);
+    return new Message(topic, data, all, dedupId, result, expiry);
   }
 
   /** Returns a copy with a deduplication id of up to 128 bytes. */
   public Message withDedupId(String id) {
-    return new Message(topic, data, properties, Objects.requireNonNull(id, "dedupId"));
+    return new Message(
+        topic, data, properties, Objects.requireNonNull(id, "dedupId"), result, expiry);
+  }
+
+  /** Returns a copy for a job that answers on this topic, whose old value it removes. */
+  public Message withResult(String resultTopic) {
+    return new Message(
+        topic, data, properties, dedupId, Objects.requireNonNull(resultTopic, "result"), expiry);
+  }
+
+  /** Returns a copy that expires, after at least a second. */
+  public Message withExpiry(Duration time) {
+    return new Message(
+        topic, data, properties, dedupId, result, Objects.requireNonNull(time, "expiry"));
   }
 
   /** The packet's properties can be changed. */
@@ -53,7 +81,11 @@ public record Message(String topic, Object data, Map<String, String> properties,
     if (dedupId != null) {
       all.put("dedup-id", dedupId);
     }
-    return new Packet(prefix + topic, encode(data, codec), all);
+    if (result != null) {
+      all.put(UserProperties.RESULT_TOPIC, result);
+    }
+    return new Packet(prefix + topic, encode(data, codec), all, null, null, null, 0,
+        expiry == null ? 0 : Checks.seconds("expiry", expiry), false);
   }
 
   static byte[] encode(Object data, Codec codec) {

@@ -72,7 +72,7 @@ final class Results {
         }
       });
       return call.start(waitMs);
-    }).thenApply(packet -> packet.map(kept -> new StoredResult(kept, settings.codec()))), found);
+    }).thenApply(packet -> packet.map(kept -> StoredResult.of(kept, settings.codec()))), found);
     return found;
   }
 

@@ -60,7 +60,8 @@ final class Retries {
 
   /** The error's methods and the back-off are the application's code, so they get a thread. */
   CompletableFuture<Failure> assess(Job job, int attempt, Throwable error) {
-    boolean isFinal = error instanceof PermanentException || isLast(attempt);
+    boolean isFinal =
+        error instanceof PermanentException || isLast(attempt) || job.isResultUnstorable();
     var assessed = new CompletableFuture<Failure>();
     if (assessing.get() >= 2 * options.concurrency) { // the others hang
       assessed.complete(null);

@@ -1,5 +1,6 @@
 package avocet.client;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.util.Map;
 
@@ -8,9 +9,24 @@ public final class StoredResult {
   private final Packet packet;
   private final Codec codec;
 
-  StoredResult(Packet packet, Codec codec) {
+  private StoredResult(Packet packet, Codec codec) {
     this.packet = packet;
     this.codec = codec;
+  }
+
+  /** Throws JobFailedException if the packet reports a failure. */
+  static StoredResult of(Packet packet, Codec codec) {
+    String reason = packet.properties().get("job-failure");
+    if (reason == null) {
+      return new StoredResult(packet, codec);
+    }
+    String error;
+    try {
+      error = Codec.json().decode(packet.payload(), JsonNode.class).path("error").asText();
+    } catch (IOException notFromTheBroker) {
+      error = "";
+    }
+    throw new JobFailedException(packet.topic(), reason, error);
   }
 
   /** Returns the topic on which it is kept. */

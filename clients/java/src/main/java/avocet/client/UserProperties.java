@@ -9,6 +9,7 @@ import java.util.Map;
 /** Converts the MQTT client's user properties. Of a repeated name, the last value counts. */
 final class UserProperties {
   static final String MAX_DELIVERIES = "job-max-deliveries";
+  static final String RESULT_TOPIC = "job-result-topic";
 
   private UserProperties() {}
 
