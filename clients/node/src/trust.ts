@@ -35,7 +35,8 @@ export function tlsOptions(tls?: ConnectionOptions | string | URL): ConnectionOp
   if (tls.secureContext) return tls;
   const cas = [tls.ca || []].flat();
   if (cas.length > 0 && tls.rejectUnauthorized !== false &&
-      cas.every((ca) => !CERTIFICATE.test(Buffer.from(ca).toString()))) {
+      cas.every((ca) => !CERTIFICATE.test(ca instanceof Uint8Array
+        ? Buffer.from(ca).toString() : String(ca)))) {
     throw new TypeError('tls.ca must hold certificates in PEM format; give a path as tls itself');
   }
   try {
