@@ -29,6 +29,7 @@ struct control {
     bool retain, base64;
     bool create, remove, scram;
     bool once, force, dry_run, all, prune, discard, undeclare;
+    bool disconnect;
     bool url_paths;                         /* of sinks */
     const char *keep;                       /* backups */
     const char *topic, *client, *from, *to; /* of delayed messages */

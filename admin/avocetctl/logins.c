@@ -5,10 +5,12 @@
 #include "admin/json/reply.h"
 #include "base/mem.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define LOGINS "/authentication/password_based%3Abuilt_in_database/users"
 #define RULES  "/authorization/sources/built_in_database/rules/"
+#define KICKED_MAX "1000" /* clients in one request */
 
 /* ---- logins */
 int logins_list(const struct control *c)
@@ -39,9 +41,54 @@ int logins_add(const struct control *c)
                              "instead of '%s'",
                              setting);
     }
-    return with_password(c, "POST", LOGINS,
+    return with_password(c, "POST", LOGINS "?check=true",
                          json_pack("{s:s,s:b}", "user_id", c->words[0],
                                    "is_superuser", superuser));
+}
+
+/* Appends one array of client ids for each page. */
+static int list_connected(const struct control *c, json_t *pages)
+{
+    char *list = control_path("/clients?username=", c->words[0],
+                              "&conn_state=connected&limit=" KICKED_MAX);
+    int rc = DONE;
+    for (bool more = true; more;) {
+        struct api_reply r;
+        char *path = mem_printf("%s&page=%zu", list, json_array_size(pages) + 1);
+        rc = control_call(c, "GET", path, NULL, &r);
+        const json_t *rows = json_object_get(r.body, "data");
+        json_t *ids = json_array();
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            json_array_append(
+                ids, json_object_get(json_array_get(rows, i), "clientid"));
+        }
+        json_array_append_new(pages, ids);
+        more = rc == DONE && json_is_true(json_object_get(
+                                 json_object_get(r.body, "meta"), "hasnext"));
+        api_reply_close(&r);
+        mem_free(path);
+    }
+    mem_free(list);
+    return rc;
+}
+
+/* It lists all first, because each disconnect would shift the later pages. */
+static int disconnect_clients(const struct control *c)
+{
+    json_t *pages = json_array();
+    int rc = list_connected(c, pages);
+    for (size_t i = 0; rc == DONE && i < json_array_size(pages); i++) {
+        struct api_reply r;
+        rc = control_call(c, "POST", "/clients/kickout/bulk",
+                          json_incref(json_array_get(pages, i)), &r);
+        api_reply_close(&r);
+    }
+    json_decref(pages);
+    if (rc != DONE) {
+        (void)control_error("the password is changed, but clients may still be "
+                            "connected; repeat the command");
+    }
+    return rc;
 }
 
 int logins_passwd(const struct control *c)
@@ -49,15 +96,23 @@ int logins_passwd(const struct control *c)
     char *path = control_path(LOGINS "/", c->words[0], "");
     int rc = with_password(c, "PUT", path, json_object());
     mem_free(path);
+    if (rc == DONE && c->disconnect) {
+        rc = disconnect_clients(c);
+    } else if (rc == DONE) {
+        (void)fputs("avocetctl: the user's clients stay connected; if the old "
+                    "password has leaked, repeat this with --disconnect\n",
+                    stderr);
+    }
     return rc;
 }
 
 int logins_remove(const struct control *c)
 {
-    char *path =
-        control_path(LOGINS "/", c->words[0],
-                     c->discard ? "?purge=true&discard=true" : "?purge=true");
+    char *query = mem_printf("?purge=true%s%s", c->discard ? "&discard=true" : "",
+                             c->force ? "&force=true" : "");
+    char *path = control_path(LOGINS "/", c->words[0], query);
     int rc = control_change(c, "DELETE", path, NULL);
+    mem_free(query);
     mem_free(path);
     return rc;
 }

@@ -149,6 +149,20 @@ static bool is_set(const struct avocet_option *options, size_t count,
     return false;
 }
 
+/* An option that expects TLS although nothing turns it on, or NULL. */
+static const char *idle_tls_option(const struct settings *s)
+{
+    const struct link_tls *t = &s->tls;
+    return s->has_tls                ? NULL
+           : t->version != NULL      ? "bridge_tls_version"
+           : t->alpn != NULL         ? "bridge_alpn"
+           : t->ciphers != NULL      ? "bridge_ciphers"
+           : t->ciphersuites != NULL ? "bridge_ciphers_tls1.3"
+           : t->insecure             ? "bridge_insecure"
+           : t->require_ocsp         ? "bridge_require_ocsp"
+                                     : NULL;
+}
+
 /* Corrects what Mosquitto corrects, and reports options that have no effect
  * because of other options. broker/config/bridge.c reports the rest. */
 static void adjust(const struct avocet_host *host, struct settings *s)
@@ -159,9 +173,7 @@ static void adjust(const struct avocet_host *host, struct settings *s)
         report(host, s, AVOCET_LOG_WARNING,
                "keepalive_interval is too low; using 5 seconds");
     }
-    if (!s->has_tls &&
-        (t->alpn != NULL || t->ciphers != NULL || t->ciphersuites != NULL ||
-         t->version != NULL || t->insecure || t->require_ocsp)) {
+    if (idle_tls_option(s) != NULL) {
         report(host, s, AVOCET_LOG_WARNING,
                "the TLS options have no effect and the connection is not "
                "encrypted; set bridge_cafile, bridge_capath or "
@@ -300,6 +312,13 @@ struct settings *settings_create(const struct avocet_host *host,
     const char *why = rc == 0 ? wrong(s, &w, options, count) : NULL;
     if (why != NULL) {
         (void)snprintf(error, error_size, "bridge %.32s: %s", s->name, why);
+    } else if (rc == 0 && s->password != NULL && idle_tls_option(s) != NULL) {
+        (void)snprintf(error, error_size,
+                       "bridge %.32s: %s does not turn TLS on, so the password "
+                       "would be sent in clear text; add bridge_cafile or "
+                       "bridge_tls_use_os_certs true, or remove that option",
+                       s->name, idle_tls_option(s));
+        rc = -1;
     }
     if (rc != 0 || why != NULL ||
         take_topics(s, options, count, error, error_size) != 0) {

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/limits/admission.h"
 #include "broker/replica/internal.h"
+#include "broker/state/commands/revoke.h"
 
 #define SLICE 1000u
 
@@ -33,16 +34,17 @@ bool replica_bans_open(const struct replica *r, struct bytes command)
 }
 
 /* A user who was deleted a moment ago. */
-static bool is_gone(struct replica *r, struct bytes username)
+static bool is_gone(struct replica *r, const struct machine_session *s)
 {
-    return username.len > 0 && dictionary_has(&r->users_gone, username);
+    return s->username.len > 0 && dictionary_has(&r->users_gone, s->username) &&
+           !revoke_spares_session(r->machine, s->id);
 }
 
 static void judge(struct replica *r, const struct machine_session *s)
 {
     if (!s->online || s->node != r->self || r->incarnation == 0 ||
         (!is_banned(r, s->client_id, s->username, s->peer) &&
-         !is_gone(r, s->username))) {
+         !is_gone(r, s))) {
         return;
     }
     struct exchange_close *x = mem_zalloc(1, sizeof *x);

@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --with-payments --force --dry-run --discard --undeclare --algorithm --salt-position --mac --iterations --prune --url-paths --keep" ;;
+        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --with-payments --force --dry-run --discard --disconnect --undeclare --algorithm --salt-position --mac --iterations --prune --url-paths --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -94,7 +94,8 @@ _avocetctl()
         "streams messages "*) next="--limit" ;;
         "streams delete "*) next="--yes --dry-run" ;;
         "logins list "*) next="--page --limit" ;;
-        "logins remove "*) next="--discard" ;;
+        "logins passwd "*) next="--disconnect" ;;
+        "logins remove "*) next="--force --discard" ;;
         "rules list "*) next="--page --limit" ;;
         "keys rotate "*) next="--force" ;;
         "tenants list "*) next="--limit" ;;

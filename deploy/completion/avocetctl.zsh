@@ -77,6 +77,7 @@ _avocetctl() {
         --force'[Replace the file if it already exists]' \
         --dry-run'[Report what the command would do, and change nothing]' \
         --discard'[Discard the messages that would otherwise be kept]' \
+        --disconnect'[Disconnect the user'\''s clients]' \
         --undeclare'[Also remove the declaration of the queue that ends]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \

@@ -33,6 +33,7 @@ struct jwt {
     const char *acl_claim;     /* NULL: tokens carry no rules */
     const char *superuser_claim; /* NULL: no token makes a superuser */
     bool in_username;
+    bool names_clients; /* that send no user name; the option check_subject */
     /* The options, but false if a `claim` line does the check instead. */
     bool check_subject, check_audience;
     unsigned leeway_s;
@@ -45,7 +46,7 @@ struct check {
     uint64_t request;
     struct bytes encoded;
     struct rights_names names;
-    struct buf username; /* that replaces a token in CONNECT */
+    struct buf username; /* that replaces a token or no name in CONNECT */
     struct token token;
     struct jwks_request jwks;
     size_t size;
@@ -109,8 +110,7 @@ static void replace_username(struct check *c, const json_t *subject)
     }
 }
 
-/* Returns NULL, or why the token is not for this user or this broker. A client
- * without a user name claims to be no user. */
+/* Returns NULL, or why the token is not for this user or this broker. */
 static const char *check_parties(struct check *c)
 {
     const struct jwt *j = c->jwt;
@@ -118,6 +118,13 @@ static const char *check_parties(struct check *c)
     const json_t *audience = json_object_get(c->token.claims, "aud");
     if (j->in_username) {
         replace_username(c, subject);
+    } else if (c->names.username.len == 0 && j->names_clients) {
+        claims_add_text(&c->username, subject);
+        c->names.username = buf_bytes(&c->username);
+        if (c->username.len == 0) {
+            return "it has no subject (sub), and the client no user name; to "
+                   "admit it as anonymous, set plugin_opt_check_subject false";
+        }
     }
     if (j->check_subject && c->names.username.len > 0 &&
         !claims_equal(subject, c->names.username)) {
@@ -372,6 +379,7 @@ static int check(struct jwt *j, const struct option_list *keys,
         return -1;
     }
     j->in_username = strcmp(from, "username") == 0;
+    j->names_clients = j->check_subject;
     for (size_t i = 0; i < j->claims.count; i++) {
         const char *value = strchr(j->claims.v[i], ' ');
         if (value == NULL || value == j->claims.v[i]) {

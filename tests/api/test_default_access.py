@@ -49,7 +49,8 @@ class SessionTest(TwoUsersCase):
         self.assert_refused("b")
         self.assert_refused(None)
         self.assertEqual(self.received(self.resume("a", self.name)), NUMBERS)
-        self.assertTrue(logged(self.nodes[1 % len(self.nodes)], self.name, "session_owner any"))
+        self.assertTrue(logged(self.nodes[1 % len(self.nodes)], self.name,
+                               "avocetctl clients end", "session_owner any"))
 
     def test_a_connection_is_not_displaced(self):
         for expiry in (0, 300):
@@ -174,6 +175,42 @@ class RemovalTest(RemovalCase):
         ctl(self.node, "timeouts", "move", "t", "+1s", "--username", self.user)
         self.assertEqual(watcher.message().payload, b"due")
 
+    def test_a_new_user_does_not_reach_the_time_outs_of_the_old_one(self):
+        schedule = f"$delayed/900;id=t/common/{self.name}"
+        self.assertEqual(self.connect(self.user).publish(schedule, "old", 1).reason, 0)
+        self.remove()
+        self.add_user(self.user)
+        client = self.connect(self.user)
+        self.assertEqual(client.publish(schedule, "new", 1).reason, 0)
+        self.assertEqual(client.publish(schedule, "", 1).reason, 0)
+        self.assertNotEqual(client.publish(schedule, "", 1).reason, 0)
+        path = "/mqtt/delayed/names/t?owner=mqtt:" + self.user
+        self.assertEqual(self.get(path)["payload"], "b2xk")
+        self.call(204, "DELETE", path)
+
+    def test_the_user_leaves_its_tenant_unless_that_opens_the_queues(self):
+        tenant = "/tenants/" + self.name
+        self.call(200, "PUT", tenant, {"users": [self.user, "x" + self.user]})
+        self.remove()
+        self.assertEqual(self.get(tenant)["users"], ["x" + self.user])
+        self.add_user(self.user)
+        self.call(200, "PUT", tenant, {"users": [self.user]})
+        self.assertIn("still lists", self.remove())
+        self.assertEqual(self.get(tenant)["users"], [self.user])
+
+    def test_a_new_password_disconnects_only_on_request(self):
+        client = self.resume(self.user, self.name)
+        client.subscribe(self.topic, 1)
+        other = self.connect("a")
+        command = self.node, "logins", "passwd", self.user
+        self.assertIn("--disconnect", ctl(*command, stdin="secret\n").stderr)
+        client.ping()
+        ctl(*command, "--disconnect", stdin="secret\n")
+        client.expect(mqtt.DISCONNECT)
+        other.ping()
+        self.post(self.topic, "kept")
+        self.assertEqual(self.resume(self.user, self.name).message().payload, b"kept")
+
 
 class RemovalThreeNodesTest(RemovalTest):
     node_count = 3
@@ -193,6 +230,15 @@ class RemovalBesideAnotherSourceTest(RemovalCase):
         self.assertIn(f'the rules of "{self.user}" are kept', output)
         self.assertIn(f'the session "{self.name}" is kept', output)
         self.assert_rest_is_kept()
+        output = ctl(self.node, "logins", "add", self.user, stdin="secret\n").stderr
+        self.assertRegex(output, "rules.*\n.*sessions.*: 1")
+
+    def test_force_deletes_them(self):
+        self.leave_session(5)
+        self.assertIn("--force", self.remove())
+        self.assertIn("--discard", self.remove("--force", code=1))
+        self.remove("--force", "--discard")
+        self.assert_nothing_is_inherited()
 
 
 class TenantQueueTest(TwoUsersCase):

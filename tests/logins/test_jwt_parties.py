@@ -5,11 +5,14 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 from connections import NOT_AUTHORIZED, Connections
+from ctl import ctl
 from harness import Cluster
 from test_plugins import SECRET, token
 
 BAD_PASSWORD = 0x86
+BANNED = 0x8A
 
 
 class PartiesTest(Connections, unittest.TestCase):
@@ -39,6 +42,42 @@ class PartiesTest(Connections, unittest.TestCase):
         self.assertEqual(self.login("ann", sub="ann"), 0)
         self.assertEqual(self.login("42", sub=42), 0)
         self.assertEqual(self.login(None, sub="ann"), 0)
+
+    def test_a_client_without_a_user_name_is_its_subject(self):
+        self.start()
+        session = {"clean": False, "expiry": 600}
+        for name in "xy":
+            device = self.client(None, token(sub=name, acl={"all": [name]}), name, **session)
+            self.assertEqual(device.subscribe(name, 1), [1])
+            self.assertEqual(device.publish(f"$delayed/600;id=watchdog/{name}", "off", 1).reason, 0)
+            device.disconnect()
+        self.assertEqual(len(self.node.api("/api/v5/mqtt/delayed/messages")[1]["data"]), 2)
+        self.assertEqual(self.client(None, token(sub="y"), "x", **session).connack.reason,
+                         NOT_AUTHORIZED)
+        self.assertTrue(self.client("x", token(sub="x"), "x", **session).connack.present)
+        ctl(self.node, "ban", "add", "username=y")
+        self.assertEqual(self.login(None, sub="y"), BANNED)
+        self.assertEqual(self.login(None), NOT_AUTHORIZED)
+        self.assertEqual(self.node.log_count("plugin_opt_check_subject false"), 1)
+
+    def test_an_operator_cancels_what_it_has_scheduled_as_anonymous(self):
+        self.start("check_subject false")
+        device = self.client(None, token(sub="ann", acl={"all": ["x"]}), "device")
+        self.assertFalse(self.node.api("/api/v5/clients/device")[1]["username"])
+        self.assertEqual(device.publish("$delayed/600;id=watchdog/x", "off", 1).reason, 0)
+        ctl(self.node, "timeouts", "cancel", "watchdog", "--owner", "mqtt:")
+        self.assertEqual(self.node.api("/api/v5/mqtt/delayed/messages")[1]["data"], [])
+
+    def test_a_database_user_of_the_same_name_is_removed(self):
+        self.start(general=["user_database true"])
+        claims = {"sub": "gus", "acl": {"all": ["#"]}}
+        ctl(self.node, "logins", "add", "gus", stdin="secret\n")
+        removed = self.client("gus", "secret", "removed")
+        ctl(self.node, "logins", "remove", "gus")
+        removed.expect(mqtt.DISCONNECT)
+        device = self.client("gus", token(**claims), "device")
+        self.assertEqual(device.publish("$delayed/600;id=r;every=600/x", "tick", 1).reason, 0)
+        device.ping()
 
     def test_claim_lines_replace_both_checks(self):
         self.start("claim email %u@example.com", "claim aud mqtt")

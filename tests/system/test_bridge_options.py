@@ -345,17 +345,30 @@ class ConfigurationTest(unittest.TestCase):
     def test_options_without_effect_warn(self):
         lines = ["start_type lazy", "threshold 100", "idle_timeout 5", "local_username u",
                  "bridge_max_topic_alias 10", "bridge_tcp_keepalive 1 2 3"]
-        valid, messages = self.check(*self.BRIDGE, *lines, "bridge_insecure true",
+        valid, messages = self.check(*self.BRIDGE, *lines,
                                      "keepalive_interval 1", "remote_password secret # old")
         self.assertTrue(valid, messages)
         for number, line in enumerate(lines, 5):
             self.assertIn(":%d: warning: %s has no effect" % (number, line.split()[0]), messages)
-        for text in ("connection is not encrypted", "using 5 seconds", "includes the text from"):
+        for text in ("using 5 seconds", "includes the text from"):
             self.assertIn(text, messages)
         self.assertNotIn("secret", messages)
         valid, messages = self.check(*self.BRIDGE, "start_type automatic # the default")
         self.assertTrue(valid, messages)
         self.assertNotIn("no effect", messages)
+
+    def test_tls_options_without_tls_send_no_password(self):
+        for line in ("bridge_tls_version tlsv1.2", "bridge_insecure true", "bridge_alpn mqtt",
+                     "bridge_ciphers HIGH", "bridge_ciphers_tls1.3 TLS_AES_256_GCM_SHA384",
+                     "bridge_require_ocsp true"):
+            valid, messages = self.check(*self.BRIDGE, line)
+            self.assertTrue(valid, messages)
+            self.assertIn("connection is not encrypted", messages)
+            lines = *self.BRIDGE, line, "remote_username u", "remote_password secret"
+            valid, messages = self.check(*lines)
+            self.assertFalse(valid)
+            self.assertIn(line.split()[0] + " does not turn TLS on", messages)
+        self.assertTrue(self.check(*lines, "bridge_tls_use_os_certs true")[0])
 
     def test_there_is_no_limit_on_connections_or_addresses(self):
         lines = [line for i in range(40) for line in (

@@ -70,6 +70,27 @@ class LoginsTest(TeamsCase):
         self.control("users remove ann")
         self.assertEqual(self.call("bob", NAME, "DELETE")[0], 204)
 
+    def test_a_reused_name_reaches_no_time_out_of_another_tenant(self):
+        def add_key(tenant):
+            key = self.api("/api_key", "POST", {"name": "k", "tenant": tenant})
+            return lambda *request: self.call("k", *request, password=key["api_secret"])[0]
+
+        timeout = {"topic": "b/close", "payload": "b", "delay_s": 900}
+        self.assertEqual(add_key("b")(NAME, "PUT", timeout), 200)
+        self.control("keys remove k")
+        self.assertEqual(add_key("b")(NAME), 200, "a leaked key is replaced")
+        self.control("keys remove k")
+        self.api("/tenants/b", "PUT", {"keys": []})
+        call = add_key("a")
+        self.assertEqual([call(NAME), call(NAME, "DELETE")], [404, 404])
+        call("/publish", "POST", {"topic": "a/paid", "payload": "x", "qos": 1, "properties": {
+            "user_properties": {"delayed-cancel": "order-1"}}})
+        self.assertEqual(call(NAME, "PUT", {**timeout, "topic": "a/close"}), 200)
+        self.assertEqual(call(NAME, "DELETE"), 204)
+        self.api(NAME + "?owner=key:k", "PUT", {**timeout, "payload": "moved"})
+        self.assertEqual([row["topic"] for row in self.api("/mqtt/delayed/messages")["data"]],
+                         ["b/close"])
+
     def test_an_administrator_moves_a_user_and_resets_its_password(self):
         self.control("users add ann")
         for tenant in "abb":

@@ -62,22 +62,25 @@ const struct ctl_command commands_access[] = {
     {
         .name = "logins passwd",
         .arguments = "NAME",
+        .options = OPTION(DISCONNECT),
         .run = logins_passwd,
         .summary = "Change an MQTT user's password",
-        .details = HELP_PASSWORD,
+        .details = "Its clients stay connected, so that a rotation loses no "
+                   "message. After a leak, add --disconnect. " HELP_PASSWORD,
         .examples = "avocetctl logins passwd alice",
     },
     {
         .name = "logins remove",
         .arguments = "NAME",
-        .options = OPTION(DISCARD),
+        .options = OPTION(DISCARD) | OPTION(FORCE),
         .run = logins_remove,
         .summary = "Remove an MQTT user with its rules and sessions",
         .details =
             "Its clients are disconnected. If messages wait in its sessions, "
             "the command needs --discard, and they are lost. Time-outs that "
             "fire once still do. If another source of logins is configured, "
-            "the rules and sessions are kept and listed.",
+            "the rules and sessions are kept and listed, unless you add "
+            "--force.",
         .examples = "avocetctl logins remove alice",
     },
     {

@@ -35,6 +35,9 @@ static const struct meaning {
      "or cancelled."},
     {OPTION_ALL, "queues retry", "Retry every job that waits in a back-off."},
     {OPTION_FORCE, "import", "Replace the users and rules that already exist."},
+    {OPTION_FORCE, "logins remove",
+     "Delete the rules and sessions of this name, although another source of "
+     "logins may have it too."},
     {OPTION_FORCE, "keys rotate",
      "Replace the key's newer secret, if it already has two."},
     {OPTION_FORCE, "timeouts set",

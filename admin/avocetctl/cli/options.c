@@ -117,6 +117,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
          "Report what the command would do, and change nothing."},
     [OPTION_DISCARD] = {"discard", 0, NULL, AT(discard),
                         "Discard the messages that would otherwise be kept."},
+    [OPTION_DISCONNECT] = {"disconnect", 0, NULL, AT(disconnect),
+                           "Disconnect the user's clients. Persistent sessions "
+                           "are kept."},
     [OPTION_UNDECLARE] =
         {"undeclare", 0, NULL, AT(undeclare),
          "Also remove the declaration of the queue that ends."},

@@ -36,7 +36,9 @@ function userDialog(user, refresh) {
     action: t("save"),
     submit: () =>
       attempt(
-        () => user ? api.change(userPath(user), said()) : api.post(USERS, {user_id: name.value, ...said()}),
+        () => user
+          ? api.change(userPath(user), said())
+          : api.post(`${USERS}?check=true`, {user_id: name.value, ...said()}),
         t("saved"))
         .then((well) => well && refresh()),
   });

@@ -1,6 +1,7 @@
 #include "admin/http/access/login_purge.h"
 
 #include "admin/http/access/database.h"
+#include "admin/http/auth/tenants.h"
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
@@ -11,6 +12,7 @@
 #include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/store/holdings.h"
+#include "broker/state/model/tenants.h"
 
 /* Of one visit to the cluster thread. */
 #define SLICE_LOOKS    8192U
@@ -20,7 +22,9 @@
 /* The request's state. The cluster thread owns it during a slice. */
 struct login_purge {
     struct bytes user;
-    bool exists, has_rules;
+    bool forced;                     /* also beside another source of logins */
+    void (*then)(struct request *q); /* of login_purge_warn_of_rest() */
+    bool exists, has_rules, has_timeouts, is_in_tenant;
     const char *why_kept; /* NULL: the rules and sessions are deleted */
     uint64_t sessions, messages;
     struct buf listed; /* blobs: the first client ids */
@@ -62,15 +66,15 @@ static void walk(void *owner, struct job *j)
     machine_sessions_list(replica_machine(owner), p->after, visit_session, p);
 }
 
-static const char *why_kept(struct replica *r)
+static const char *why_kept(struct replica *r, bool forced)
 {
     const struct access *access = replica_access(r);
-    if (!database_is_used() || access == NULL ||
-        access_has_other_logins(access)) {
-        return "another source of logins may have this user name";
+    if (machine_level(replica_machine(r)) < LOGIN_PURGE_LEVEL) {
+        return "the cluster is being upgraded";
     }
-    return machine_level(replica_machine(r)) < LOGIN_PURGE_LEVEL
-               ? "the cluster is being upgraded"
+    return !forced && (!database_is_used() || access == NULL ||
+                       access_has_other_logins(access))
+               ? "another source of logins may have this user name"
                : NULL;
 }
 
@@ -79,7 +83,13 @@ static void survey(void *owner, struct job *j)
     struct login_purge *p = j->request->state;
     p->exists = database_has(DATABASE_USERS, p->user);
     p->has_rules = database_has(DATABASE_RULES_OF_USERS, p->user);
-    p->why_kept = why_kept(owner);
+    struct machine *m = replica_machine(owner);
+    const struct delayed_owner login = {.name = p->user};
+    const struct tenant *t = tenant_of(m, login);
+    p->has_timeouts =
+        delayed_owners_has(delayed_owners(machine_delayed(m)), login);
+    p->is_in_tenant = t != NULL && tenant_has_member(t, login);
+    p->why_kept = why_kept(owner, p->forced);
     walk(owner, j);
 }
 
@@ -98,6 +108,44 @@ static void finish(struct request *q, struct job *j)
     }
 }
 
+/* NULL, or why the tenant has to go on listing the user. */
+static const char *why_listed(const struct login_purge *p,
+                              const struct tenant *t)
+{
+    size_t mqtt_users = 0;
+    for (size_t i = 0; i < t->member_count; i++) {
+        mqtt_users += t->members[i].api ? 0U : 1U;
+    }
+    if (mqtt_users == 1) {
+        return "the queues of a tenant without MQTT users admit every user";
+    }
+    return t->shared_names && p->has_timeouts
+               ? "its other logins may have to cancel the user's time-outs"
+               : NULL;
+}
+
+/* `j` has the tenants. The rules go last, because the wills of the user's
+ * clients need them. */
+static void delete_rest(struct request *q, struct job *j)
+{
+    const struct login_purge *p = q->state;
+    const struct setting_rows *all = (struct setting_rows *)j;
+    const struct tenant_login login = {.name = p->user, .is_mqtt_user = true};
+    struct tenant t;
+    const char *why =
+        tenants_find_listing(all, login, &t) ? why_listed(p, &t) : NULL;
+    if (why != NULL) {
+        request_warn(q,
+                     "tenant \"%s\" still lists \"%s\", because %s; edit its "
+                     "users before you give this name to another team",
+                     BYTES_TEXT(t.name), BYTES_TEXT(p->user), why);
+    } else {
+        tenants_remove_login(q, all, login, finish);
+    }
+    database_set(q, DATABASE_RULES_OF_USERS, p->user, (struct bytes){0},
+                 finish);
+}
+
 static job_done_fn end_sessions;
 
 static void advance(struct request *q)
@@ -105,9 +153,8 @@ static void advance(struct request *q)
     const struct login_purge *p = q->state;
     if (p->more) {
         visit(q, walk, end_sessions);
-    } else { /* last, because the wills of its clients need them */
-        database_set(q, DATABASE_RULES_OF_USERS, p->user, (struct bytes){0},
-                     finish);
+    } else {
+        tenants_read(q, delete_rest);
     }
 }
 
@@ -152,20 +199,22 @@ static void revoke_login(struct request *q)
     buf_close(&setting);
 }
 
+static bool has_rest(const struct login_purge *p)
+{
+    return p->has_rules || p->sessions > 0 || p->has_timeouts ||
+           p->is_in_tenant;
+}
+
 static void list_what_is_kept(struct request *q, const struct login_purge *p)
 {
     if (p->has_rules) {
-        request_warn(q,
-                     "the rules of \"%s\" are kept, because %s; delete them "
-                     "with avocetctl rules remove",
+        request_warn(q, "the rules of \"%s\" are kept, because %s",
                      BYTES_TEXT(p->user), p->why_kept);
     }
     struct reader ids = reader_of(buf_bytes(&p->listed));
     while (reader_left(&ids) > 0) {
         const struct bytes id = reader_blob(&ids);
-        request_warn(q,
-                     "the session \"%s\" is kept, because %s; delete it with "
-                     "avocetctl clients end",
+        request_warn(q, "the session \"%s\" is kept, because %s",
                      BYTES_TEXT(id), p->why_kept);
     }
     if (p->sessions > LISTED_MAX) {
@@ -173,13 +222,19 @@ static void list_what_is_kept(struct request *q, const struct login_purge *p)
                      "%llu more sessions are kept; see avocetctl clients list",
                      (unsigned long long)(p->sessions - LISTED_MAX));
     }
+    if (has_rest(p)) {
+        request_warn(q,
+                     "a new user \"%s\" would get the rules, sessions, "
+                     "time-outs and tenant of this name; to prevent that, run "
+                     "avocetctl logins remove --force",
+                     BYTES_TEXT(p->user));
+    }
 }
 
 static void surveyed(struct request *q, struct job *j)
 {
     const struct login_purge *p = q->state;
-    bool has_leftovers =
-        p->why_kept == NULL && (p->has_rules || p->sessions > 0);
+    bool has_leftovers = p->why_kept == NULL && has_rest(p);
     if (p->more) {
         visit(q, walk, surveyed);
     } else if (!p->exists && !has_leftovers) {
@@ -211,5 +266,41 @@ void login_purge(struct request *q, struct bytes user)
 {
     struct login_purge *p = request_state(q, sizeof *p, purge_close);
     p->user = user;
+    p->forced = bytes_equal_str(query_get(&q->query, "force"), "true");
     visit(q, survey, surveyed);
+}
+
+static void warn_of_rest(struct request *q, struct job *j)
+{
+    struct login_purge *p = q->state;
+    if (!p->exists && p->more) {
+        visit(q, walk, warn_of_rest);
+        return;
+    }
+    if (!p->exists && p->has_rules) {
+        request_warn(q, "the name \"%s\" already has rules, which now apply",
+                     BYTES_TEXT(p->user));
+    }
+    if (!p->exists && p->sessions > 0) {
+        request_warn(q,
+                     "the new user takes over the stored sessions of the name "
+                     "\"%s\": %llu; if they are an earlier user's, run "
+                     "avocetctl logins remove --force, and add the user again",
+                     BYTES_TEXT(p->user), (unsigned long long)p->sessions);
+    }
+    void (*then)(struct request * q) = p->then;
+    purge_close(p);
+    mem_free(p);
+    q->state = NULL;
+    q->state_free = NULL;
+    then(q);
+}
+
+void login_purge_warn_of_rest(struct request *q, struct bytes user,
+                              void (*then)(struct request *q))
+{
+    struct login_purge *p = request_state(q, sizeof *p, purge_close);
+    p->user = user;
+    p->then = then;
+    visit(q, survey, warn_of_rest);
 }

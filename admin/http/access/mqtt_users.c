@@ -201,10 +201,23 @@ static void change(struct request *q, struct bytes name)
     job_hasher(q->http, q, &h->job, make_hash, made_hash);
 }
 
+static void create(struct request *q)
+{
+    change(q, json_get_bytes(q->body, "user_id"));
+}
+
 void api_mqtt_users_create(struct request *q)
 {
-    if (authenticator_check_id(q) && request_wants_object(q)) {
-        change(q, json_get_bytes(q->body, "user_id"));
+    if (!authenticator_check_id(q) || !request_wants_object(q)) {
+        return;
+    }
+    const struct bytes name = json_get_bytes(q->body, "user_id");
+    /* Only on request, because it visits every session. */
+    if (bytes_equal_str(query_get(&q->query, "check"), "true") &&
+        body_wrong(q, name) == NULL) {
+        login_purge_warn_of_rest(q, name, create);
+    } else {
+        create(q);
     }
 }
 

@@ -235,7 +235,7 @@ static void create(struct request *q, struct job *j)
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
     } else if (tenant.p == NULL ||
                tenants_add_login(q, (struct setting_rows *)j, tenant,
-                                 (struct tenant_login){true, name},
+                                 (struct tenant_login){.is_key = true, .name = name},
                                  record_changed)) {
         store_with_new_secret(q, name, key);
     }

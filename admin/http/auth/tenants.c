@@ -275,6 +275,9 @@ bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant)
 
 static const char *prefix_of(struct tenant_login login)
 {
+    if (login.is_mqtt_user) {
+        return "";
+    }
     return login.is_key ? "key:" : "user:";
 }
 
@@ -288,7 +291,7 @@ static size_t find_member(const struct tenant *t, struct tenant_login login,
     size_t i = 0;
     for (; i < t->member_count; i++) {
         struct delayed_owner member = t->members[i];
-        struct delayed_owner wanted = {true, buf_bytes(&name)};
+        struct delayed_owner wanted = {!login.is_mqtt_user, buf_bytes(&name)};
         if (by_prefix && tenant_is_prefix(member) &&
             member.name.len <= name.len + 1) {
             wanted.name.len = --member.name.len;

@@ -10,8 +10,9 @@ void tenants_read(struct request *q, job_done_fn *done);
 bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant);
 
 struct tenant_login {
-    bool is_key; /* else an API user */
+    bool is_key; /* else an API user, unless: */
     struct bytes name;
+    bool is_mqtt_user;
 };
 /* Proposes the login as a member of an existing tenant. Returns false after
  * answering. */

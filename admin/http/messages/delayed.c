@@ -141,6 +141,7 @@ struct delayed_job {
     struct buf rows;
     uint64_t id; /* only this one */
     struct bytes username, name; /* delayed_named_job() */
+    bool by_owner;
     enum timeout_state state;
     delayed_named_fn *then;
     uint64_t ticket; /* see replica_can_read_name() */
@@ -290,13 +291,13 @@ static void named_run(void *owner, struct job *j)
     struct delayed_job *d = (struct delayed_job *)j;
     struct delayed_view v;
     d->now_ms = replica_now_ms(owner);
-    const struct command_publish named = {.username = d->username,
-                                          .delayed_id = d->name};
-    if (machine_find_delayed(replica_machine(owner), &named, &v)) {
+    struct timeout_name name = timeout_name_of(&(struct command_publish){
+        .username = d->username, .delayed_id = d->name});
+    name.by_administrator |= d->by_owner;
+    if (timeout_name_find(replica_machine(owner), &name, &v)) {
         row_put(&d->rows, &v, payload_up_to(&v, NAMED_PAYLOAD_MAX));
         buf_add_u8(&d->rows, v.message.retain);
     } else {
-        const struct timeout_name name = timeout_name_of(&named);
         d->state =
             timeout_name_end(replica_machine(owner), &name, d->now_ms).state;
     }
@@ -320,11 +321,12 @@ static void named_done(struct request *q, struct job *j)
 }
 
 struct job *delayed_named_job(struct bytes username, struct bytes name,
-                              delayed_named_fn *then)
+                              bool by_owner, delayed_named_fn *then)
 {
     struct delayed_job *d = delayed_job_create();
     d->username = username;
     d->name = name;
+    d->by_owner = by_owner;
     d->then = then;
     d->job.run = named_run;
     d->job.done = named_done;
@@ -352,9 +354,9 @@ static void look_up_done(struct request *q, struct job *j)
 }
 
 void delayed_look_up(struct request *q, struct bytes username,
-                     struct bytes name, delayed_named_fn *then)
+                     struct bytes name, bool by_owner, delayed_named_fn *then)
 {
-    job_cluster(q->http, q, delayed_named_job(username, name, then),
+    job_cluster(q->http, q, delayed_named_job(username, name, by_owner, then),
                 look_up_run, look_up_done);
 }
 

@@ -63,14 +63,15 @@ void delayed_reply_moved(struct request *q, const struct command_move *move,
                          uint64_t previous_ms);
 /* Creates a job that reads the message with this name, including a payload of
  * up to 1 MiB, and passes its JSON row to `then`, or NULL and how the name has
- * ended. The strings must outlive the request. */
+ * ended. The strings must outlive the request. `by_owner`: an administrator has
+ * named the owner. */
 typedef void delayed_named_fn(struct request *q, json_t *row,
                               enum timeout_state state);
 struct job *delayed_named_job(struct bytes username, struct bytes name,
-                              delayed_named_fn *then);
+                              bool by_owner, delayed_named_fn *then);
 /* Runs such a job, without making the cluster thread wait for the disk. */
 void delayed_look_up(struct request *q, struct bytes username,
-                     struct bytes name, delayed_named_fn *then);
+                     struct bytes name, bool by_owner, delayed_named_fn *then);
 
 /* Answers 404 with `answer`, which it takes. It adds settled_for, if the name is
  * settled for any owner. `name` must outlive the request. */

@@ -149,7 +149,8 @@ static void reply_row(struct request *q, json_t *row, enum timeout_state state)
 
 static struct job *read_job(const struct target *t)
 {
-    return delayed_named_job(t->username, buf_bytes(&t->id), reply_row);
+    return delayed_named_job(t->username, buf_bytes(&t->id), t->by_owner,
+                             reply_row);
 }
 
 static void submit(struct request *q, struct command *c, job_done_fn *done)
@@ -383,7 +384,7 @@ static void looked_up(struct request *q, json_t *row, enum timeout_state state)
 static void look_up(struct request *q)
 {
     const struct target *t = q->state;
-    delayed_look_up(q, t->username, buf_bytes(&t->id), looked_up);
+    delayed_look_up(q, t->username, buf_bytes(&t->id), t->by_owner, looked_up);
 }
 
 /* ---- routes */

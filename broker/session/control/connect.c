@@ -413,7 +413,7 @@ static void post_open(struct session *s, const struct packet_connect *p,
     struct command c = open_command(s);
     c.open.clean_start = p->clean_start;
     c.open.will = will_of(p, will_topic, &host_state(s->host)->properties);
-    c.open.external_login = p->has_will && rights_is_external_login(s);
+    c.open.external_login = rights_is_external_login(s);
     keep_will(s, &c.open.will);
     bool may_inherit = owner_prepare_open(s, &c.open);
     post_command(s->host, s->conn, &c,

@@ -69,8 +69,9 @@ void owner_refuse(struct session *s, const char *cause)
         refuse(s, REASON_NOT_AUTHORIZED,
                cause != NULL
                    ? memory_keep_cause(s, cause)
-                   : "the client identifier has a session of another user; if "
-                     "clients change their user names, set session_owner any");
+                   : "the client identifier has a session of another user; "
+                     "delete it with avocetctl clients end, or if clients "
+                     "change their user names, set session_owner any");
     }
 }
 

@@ -4,9 +4,9 @@
 
 #include "broker/mqtt/levels.h"
 #include "broker/state/commands/fire.h"
-#include "broker/state/commands/revoke.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/purged_logins.h"
 #include "broker/state/routing/holds.h"
 #include "broker/state/routing/route.h"
 
@@ -62,7 +62,7 @@ static bool add_message(struct draft *d, const struct delayed_view *v)
         if (!machine_judge_ask(d->judge, &late, &right.allowed)) {
             return false;
         }
-        right.allowed = right.allowed || revoke_exempts(d->m, v);
+        right.allowed = right.allowed || purged_logins_cover(d->m, v);
         command_right_put(&d->rights, &right);
     }
     machine_note_wanted(d->m, v->id, v->message.topic, &d->wanted);

@@ -5,7 +5,9 @@
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/purged_logins.h"
 #include "broker/state/model/queue_access.h"
+#include "broker/state/model/sessions.h"
 #include "broker/state/model/settings_private.h"
 
 /* A tombstone's name is this, then 'a' (API) or 'm' (MQTT), then the owner. */
@@ -72,11 +74,18 @@ bool revoke_covers(const struct machine *m, const struct delayed_view *v)
 
 bool revoke_bars(const struct machine *m, const struct delayed_view *v)
 {
-    if (!delayed_repeats(v)) {
+    if (!delayed_repeats(v) ||
+        (v->external_login && machine_level(m) >= LOGIN_PURGE_LEVEL)) {
         return false;
     }
     const struct tombstone t = find(m, delayed_owner_of(v));
     return m->at.stamp_ms < t.until_ms && !settings_has(m, t.setting);
+}
+
+bool revoke_spares_session(const struct machine *m, uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    return s != NULL && s->external_login;
 }
 
 /* The next message that the tombstone covers; 0 if none is left. */
@@ -102,79 +111,6 @@ static void cancel_slice(struct machine *m, struct delayed_owner owner,
     }
 }
 
-/* ---- purged logins */
-
-/* The user's name follows. The value is an id above those of its messages. */
-#define EXEMPT_PREFIX "purged_login/"
-#define SWEPT_MAX     256U /* such settings that one command looks at */
-
-static struct bytes exemption_name(struct buf *out, struct bytes user)
-{
-    buf_add_str(out, EXEMPT_PREFIX);
-    buf_add(out, user.p, user.len);
-    return buf_bytes(out);
-}
-
-bool revoke_exempts(const struct machine *m, const struct delayed_view *v)
-{
-    const struct delayed_owner owner = delayed_owner_of(v);
-    if (owner.api || owner.name.len == 0 || delayed_repeats(v)) {
-        return false;
-    }
-    struct buf name = {0};
-    struct reader r =
-        reader_of(machine_setting(m, exemption_name(&name, owner.name)));
-    buf_close(&name);
-    return v->id < reader_u64(&r);
-}
-
-static bool has_pending(const struct machine *m, struct bytes user)
-{
-    return delayed_owners_has(delayed_owners(m->delayed),
-                              (struct delayed_owner){.name = user});
-}
-
-struct sweep {
-    const struct machine *m;
-    struct buf obsolete; /* blobs: the names of settings */
-    unsigned visited;
-};
-
-static bool note_if_obsolete(void *ctx, struct bytes name, struct bytes value)
-{
-    struct sweep *s = ctx;
-    const size_t prefix = strlen(EXEMPT_PREFIX);
-    if (!has_pending(s->m, bytes_of(name.p + prefix, name.len - prefix))) {
-        buf_add_blob(&s->obsolete, name);
-    }
-    return ++s->visited < SWEPT_MAX;
-}
-
-static void sweep_exemptions(struct machine *m)
-{
-    struct sweep s = {.m = m};
-    machine_settings_list(m, bytes_str(EXEMPT_PREFIX), note_if_obsolete, &s);
-    struct reader r = reader_of(buf_bytes(&s.obsolete));
-    while (reader_left(&r) > 0) {
-        settings_store(m, &(struct command_setting){.name = reader_blob(&r)});
-    }
-    buf_close(&s.obsolete);
-}
-
-static void purge_login(struct machine *m, struct bytes user)
-{
-    queue_access_forget(m, user);
-    sweep_exemptions(m);
-    if (has_pending(m, user)) {
-        struct buf name = {0};
-        uint8_t id[sizeof(uint64_t)];
-        (void)bytes_put_u64(id, machine_new_id(m));
-        settings_store(m, &(struct command_setting){exemption_name(&name, user),
-                                                    bytes_of(id, sizeof id)});
-        buf_close(&name);
-    }
-}
-
 /* ---- the command */
 
 void machine_do_revoke(struct machine *m, const struct command_revoke *command,
@@ -196,7 +132,8 @@ void machine_do_revoke(struct machine *m, const struct command_revoke *command,
     }
     cancel_slice(m, owner, &t);
     if (command->purges && machine_level(m) >= LOGIN_PURGE_LEVEL) {
-        purge_login(m, owner.name);
+        queue_access_forget(m, owner.name);
+        purged_logins_add(m, owner.name);
     }
     if (m->at.stamp_ms >= t.until_ms && next_covered(m, owner, &t) == 0) {
         store(m, owner, NULL);

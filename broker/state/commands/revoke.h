@@ -10,9 +10,9 @@
  *   messages are refused. The account's connections close a moment after the
  *   deletion, and their last messages follow it in the log.
  *
- * With `purges`, the MQTT user's rules are about to be deleted. Another setting
- * then exempts its pending messages from the authorization at their due time.
- * A later purge removes that setting once the name has no message left.
+ * With `purges`, the MQTT user's rules are about to be deleted. Its pending
+ * messages are then exempt from the authorization at their due time; see
+ * model/purged_logins.h.
  *
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_COMMANDS_REVOKE_H
@@ -27,8 +27,8 @@
 bool revoke_covers(const struct machine *m, const struct delayed_view *v);
 /* Does this new message repeat, and was its owner deleted a moment ago? */
 bool revoke_bars(const struct machine *m, const struct delayed_view *v);
-/* Does this stored message fire once, and is it from before a purge? */
-bool revoke_exempts(const struct machine *m, const struct delayed_view *v);
+/* Has another source than the user database checked its connection's login? */
+bool revoke_spares_session(const struct machine *m, uint64_t session);
 /* For the leader: appends commands for one slice of the remaining messages, and
  * for tombstones that have ended by this cluster time. It may visit every
  * tombstone. False if there is nothing to do. */

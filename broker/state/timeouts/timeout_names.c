@@ -5,6 +5,7 @@
 #include "broker/state/ground/digest.h"
 #include "broker/state/ground/ended/ended_owners.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/purged_logins.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/settlements.h"
 #include "broker/state/timeouts/settler.h"
@@ -12,6 +13,9 @@
 /* The bits of `settled_by` that stand for the key and the topic. The other 22
  * stand for the key and the payload. */
 #define SETTLED_TOPIC_MASK ((UINT64_C(1) << 40) - 1)
+
+/* The API login that no tenant limits. */
+#define NEVER_LIMITED "user:admin"
 
 static const struct delayed_owner unowned = {.api = true};
 
@@ -38,6 +42,7 @@ struct timeout_name timeout_name_of(const struct command_publish *p)
         name_in(p, delayed_owner_of(&v), delayed_short_name(v.name));
     n.reaches_unowned =
         v.client_id.len == 0 && v.username.len == 0 && n.name.len == v.name.len;
+    n.by_administrator = v.client_id.len == 0 && !n.owner.api;
     /* GET and DELETE of a name have no topic. */
     if (v.client_id.len == 0 && v.listener.len == 0 &&
         p->message.payload.len == 0) {
@@ -77,17 +82,54 @@ static bool is_within_reach(const void *ctx, const struct delayed_view *v)
                         : is_under(v->message.topic, n->mount);
 }
 
+struct name_lookup {
+    const struct machine *m;
+    const struct timeout_name *name;
+};
+
+/* Was it set by an earlier holder of its owner's name: an MQTT user that has
+ * been purged, or an API login that was not limited to its tenant's topics? */
+static bool is_from_predecessor(const struct name_lookup *l,
+                                const struct delayed_view *v)
+{
+    const struct timeout_name *n = l->name;
+    const struct delayed_owner owner = delayed_owner_of(v);
+    if (n->by_administrator || machine_level(l->m) < LOGIN_PURGE_LEVEL) {
+        return false;
+    }
+    if (!owner.api) { /* its team can still cancel it */
+        return delayed_owner_equal(owner, n->owner) &&
+               purged_logins_cover(l->m, v);
+    }
+    const struct tenant *t = tenant_of(l->m, owner);
+    if (t == NULL || t->topic_count == 0 ||
+        bytes_equal_str(owner.name, NEVER_LIMITED)) {
+        return false;
+    }
+    /* Only an administrator sends another topic for a limited login. */
+    bool by_limited =
+        !n->owner.api || n->topic.len == 0 || tenant_has_topic(t, n->topic);
+    return by_limited && !tenant_has_topic(t, v->message.topic);
+}
+
+static bool is_meant(const void *ctx, const struct delayed_view *v)
+{
+    const struct name_lookup *l = ctx;
+    return is_within_reach(l->name, v) && !is_from_predecessor(l, v);
+}
+
 bool timeout_name_find(const struct machine *m, const struct timeout_name *n,
                        struct delayed_view *out)
 {
+    const struct name_lookup lookup = {m, n};
     struct delayed_owner peers[TENANT_MEMBERS_MAX + 1];
     size_t count = tenant_peers(m, n->owner, peers);
     if (n->reaches_unowned) {
         peers[count++] = unowned;
     }
     for (size_t i = 0; i < count; i++) {
-        if (delayed_find_owned(m->delayed, peers[i], n->name, is_within_reach,
-                               n, out)) {
+        if (delayed_find_owned(m->delayed, peers[i], n->name, is_meant, &lookup,
+                               out)) {
             return true;
         }
     }

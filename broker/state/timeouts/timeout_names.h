@@ -22,6 +22,9 @@ struct timeout_name {
     /* Versions before 0.3.0 did not store who called POST /publish. Such a
      * message stays within reach of the API calls that reached it then. */
     bool reaches_unowned;
+    /* An administrator has named the owner, and so also reaches what an earlier
+     * login of that name has left. */
+    bool by_administrator;
 };
 /* The name that a delayed PUBLISH sets or cancels. */
 struct timeout_name timeout_name_of(const struct command_publish *p);

@@ -2,6 +2,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/ground/import_record.h"
+#include "broker/state/model/purged_logins.h"
 #include "tests/broker/state/machine_fixture.h"
 
 static struct fixture *f;
@@ -331,7 +332,7 @@ static bool is_exempt(uint64_t id)
 {
     struct delayed_view v;
     cr_assert(delayed_get(machine_delayed(f->m[0]), id, &v));
-    return revoke_exempts(f->m[0], &v);
+    return purged_logins_cover(f->m[0], &v);
 }
 
 Test(owners, a_purge_exempts_only_the_earlier_time_outs_of_its_user)
