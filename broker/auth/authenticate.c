@@ -277,11 +277,19 @@ static bool is_revoked(void *ctx, const struct session_identity *who)
 {
     const struct access *a = ctx;
     const struct listener_options *l = access_listener_of(a, who->listener);
-    if (l == NULL || !passwd_gave_grant(who->grant)) {
+    if (l == NULL) {
         return false;
     }
+    if (who->anonymous && !l->policy.anonymous) {
+        return true;
+    }
+    if (who->psk_login != NULL &&
+        host_psk_revokes(a->host, l->policy.realm, who->psk_login)) {
+        return true;
+    }
     const struct avocet_client client = access_client_of(who, l);
-    return host_revokes(a->host, l->policy.realm, &client);
+    return passwd_gave_grant(who->grant) &&
+           host_revokes(a->host, l->policy.realm, &client);
 }
 
 static bool uses_database(void *ctx, unsigned listener)
@@ -317,6 +325,14 @@ static size_t psk_key(void *ctx, unsigned listener, const char *hint,
     return host_psk_key(a->host, l->policy.realm, &id, key, size);
 }
 
+static char *psk_login(void *ctx, unsigned listener, const char *identity)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, listener);
+    return l == NULL ? NULL
+                     : host_psk_login(a->host, l->policy.realm, identity);
+}
+
 static void psk_hold(void *ctx)
 {
     (void)access_ref(ctx);
@@ -329,6 +345,9 @@ static void psk_release(void *ctx)
 
 struct tls_psk access_psk(struct access *a)
 {
-    return (struct tls_psk){
-        .key = psk_key, .hold = psk_hold, .release = psk_release, .ctx = a};
+    return (struct tls_psk){.key = psk_key,
+                            .login = psk_login,
+                            .hold = psk_hold,
+                            .release = psk_release,
+                            .ctx = a};
 }

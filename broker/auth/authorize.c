@@ -87,6 +87,7 @@ static int complete_rules(struct buf *rules, int answer)
 {
     if (answer != AVOCET_ALLOW && answer != AVOCET_IGNORE &&
         answer != AVOCET_DENY) {
+        buf_close(rules);
         return answer;
     }
     if (rules->len == 0) {
@@ -132,9 +133,13 @@ static uint32_t action_of(enum session_action action)
     return AVOCET_PUBLISH;
 }
 
-static bool rules_deny(const struct session_identity *who,
-                       const struct session_request *r)
+/* As delivery_rules_deny(). */
+static uint16_t denying_rank(const struct session_identity *who,
+                             const struct session_request *r)
 {
+    if (who->rules.len == 0) {
+        return 0;
+    }
     const struct avocet_act act = {.action = action_of(r->action),
                                    .topic = text_of(r->topic),
                                    .qos = r->qos,
@@ -142,7 +147,13 @@ static bool rules_deny(const struct session_identity *who,
     const struct avocet_client client = {.client_id = text_of(who->client_id),
                                          .username = text_of(who->username),
                                          .address = text_of(who->peer)};
-    return who->rules.len > 0 && delivery_rules_deny(who->rules, &client, &act);
+    return delivery_rules_deny(who->rules, &client, &act);
+}
+
+static bool rules_deny(const struct session_identity *who,
+                       const struct session_request *r)
+{
+    return denying_rank(who, r) != 0;
 }
 
 /* Returns an enum avocet_answer. Does not consult the deferred results.
@@ -208,11 +219,12 @@ static enum session_decision allow(void *ctx,
     }
     struct avocet_client client = access_client_of(who, l);
     q.flags |= request->rules != NULL ? IS_RULES : 0;
-    bool denied =
-        request->action == SESSION_ACTION_DELIVER && rules_deny(who, request);
-    int answer = ask_right(a, l->policy.realm, &client,
-                           denied ? DELIVERY_RULES_ACT_DENIED : 0, request,
-                           question != NULL ? &q : NULL);
+    uint64_t rank = request->action == SESSION_ACTION_DELIVER
+                        ? denying_rank(who, request)
+                        : 0;
+    int answer =
+        ask_right(a, l->policy.realm, &client, rank << DELIVERY_RULES_ACT_SHIFT,
+                  request, question != NULL ? &q : NULL);
     if (question != NULL && is_undecided(a, &q, answer)) {
         struct exchange_access *reply =
             access_reply_create(question->conn, question->ticket);

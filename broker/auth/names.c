@@ -1,6 +1,5 @@
 /* Which listeners check user names, and what a name is worth on the others. */
 #include "broker/auth/internal.h"
-#include "plugins/api/shipped.h"
 
 static bool proves_names(const struct listener_options *l)
 {
@@ -24,8 +23,8 @@ static enum session_names assess(const struct access *a, unsigned realm)
     enum session_names names = SESSION_NAMES_LABELS;
     for (unsigned i = 0; i < a->listener_count; i++) {
         const struct listener_options *l = client_listener(a, i);
-        if (l == NULL || !(proves_names(l) ||
-                           host_has_logins(a->host, l->policy.realm, NULL))) {
+        if (l == NULL ||
+            !(proves_names(l) || host_has_logins(a->host, l->policy.realm))) {
             continue;
         }
         if (host_shares_rules(a->host, realm, l->policy.realm)) {
@@ -49,9 +48,8 @@ bool access_has_other_logins(const struct access *a)
 {
     for (unsigned i = 0; i < a->listener_count; i++) {
         const struct listener_options *l = client_listener(a, i);
-        if (l != NULL &&
-            (proves_names(l) ||
-             host_has_logins(a->host, l->policy.realm, &database_plugin))) {
+        if (l != NULL && (proves_names(l) ||
+                          host_has_other_users(a->host, l->policy.realm))) {
             return true;
         }
     }

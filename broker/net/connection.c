@@ -196,6 +196,7 @@ void connection_begin_session(struct connection *c, const char *listener_name,
         .address = peer->address,
         .username = peer->username,
         .certificate_name = peer->certificate_name,
+        .psk_login = peer->psk_login,
         .port = peer->port};
     c->state = CONNECTION_OPEN;
     c->session = session_create(cs->host, &p);

@@ -29,6 +29,7 @@ void connection_forget_opening(struct connection *c)
         assert(!c->away);
         mem_free(c->more->opening->peer.username);
         mem_free(c->more->opening->peer.certificate_name);
+        mem_free(c->more->opening->peer.psk_login);
         mem_free(c->more->opening);
         c->more->opening = NULL;
         connection_trim_more(c);

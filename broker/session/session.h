@@ -108,7 +108,9 @@ struct session_identity {
     struct bytes grant; /* as authenticate() gave it */
     struct bytes rules; /* see session_request.rules */
     struct bytes certificate_name;
+    const char *psk_login; /* see session_peer */
     unsigned listener;
+    bool anonymous; /* only allow_anonymous has admitted it */
 };
 enum session_action {
     SESSION_ACTION_PUBLISH,
@@ -388,6 +390,7 @@ struct session_peer {
     const char *address;       /* text, without port */
     const char *username;      /* proved by the transport; NULL: none */
     const char *certificate_name; /* verified common name; NULL: none */
+    const char *psk_login;        /* for is_revoked(); NULL: none */
     uint16_t port;
 };
 struct session *session_create(struct session_host *h,

@@ -31,6 +31,7 @@ struct stream_peer {
     uint16_t port;
     char *username;            /* proved; mem_free(); NULL: none */
     char *certificate_name;    /* verified common name; as `username` */
+    char *psk_login;           /* from tls_psk.login(); as `username` */
     enum refusal refusal;      /* of an open() that fails */
     char why[STREAM_WHY_SIZE]; /* the same in words; empty: it was the peer who
                                   went away */

@@ -47,6 +47,9 @@ struct tls_settings {
 struct tls_psk {
     size_t (*key)(void *ctx, unsigned listener, const char *hint,
                   const char *identity, uint8_t *key, size_t size);
+    /* After a handshake with that key: a string by which a reload recognises
+     * it, for mem_free(), or NULL. The function may be NULL. */
+    char *(*login)(void *ctx, unsigned listener, const char *identity);
     /* A context that asks holds ctx: hold() when it is opened, release() when
      * its last user is gone, on any thread. NULL: ctx outlives all contexts. */
     void (*hold)(void *ctx);

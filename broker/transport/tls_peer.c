@@ -110,10 +110,17 @@ bool tls_peer_identify(const struct tls_context *c, SSL *ssl,
 {
     struct bytes identity = {0};
     note_certificate_name(ssl, peer);
+    bool used_key = c->hint != NULL && key_identity(ssl, &identity);
+    if (used_key && c->psk.login != NULL) {
+        char *text = mem_strndup((const char *)identity.p, identity.len);
+        mem_free(peer->psk_login);
+        peer->psk_login = c->psk.login(c->psk.ctx, c->listener, text);
+        mem_free(text);
+    }
     if (c->identity == TLS_IDENTITY_NONE) {
         return true;
     }
-    if (c->hint != NULL && key_identity(ssl, &identity)) {
+    if (used_key) {
         return take(peer, identity);
     }
     return take_certificate(c, ssl, peer);

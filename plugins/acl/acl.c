@@ -6,6 +6,8 @@
 
 #include <string.h>
 
+#define STREAM_PREFIX "$stream/"
+
 static int acl_open(const struct avocet_host *host,
                     const struct avocet_option *options, size_t option_count,
                     void **state, char *error, size_t error_size)
@@ -48,9 +50,16 @@ static int judge_group(const struct rules *rules,
                                                          : AVOCET_IGNORE;
 }
 
+static bool names_stream(struct bytes filter)
+{
+    return filter.len >= strlen(STREAM_PREFIX) &&
+           memcmp(filter.p, STREAM_PREFIX, strlen(STREAM_PREFIX)) == 0;
+}
+
 /* The file has no right to subscribe: what goes out to the client is judged
  * message by message. But a group's member that may read nothing would only
- * turn the group's jobs into dead letters. */
+ * turn the group's jobs into dead letters. And a stream's messages keep their
+ * topics, so no delivery would check the permission for the stream itself. */
 static int acl_authorise(void *state, const struct avocet_client *client,
                          const struct avocet_act *act, uint64_t request)
 {
@@ -58,11 +67,12 @@ static int acl_authorise(void *state, const struct avocet_client *client,
         return judge_group(state, client, act);
     }
     if (act->action == AVOCET_SUBSCRIBE) {
-        bool futile =
-            (act->flags & GROUP_RULES_ACT_SHARED) != 0 &&
+        bool refused =
+            ((act->flags & GROUP_RULES_ACT_SHARED) != 0 ||
+             names_stream(text(act->topic))) &&
             !rules_allow_some(state, text(client->client_id),
                               text(client->username), text(act->topic));
-        return futile ? AVOCET_DENY : AVOCET_ALLOW;
+        return refused ? AVOCET_DENY : AVOCET_ALLOW;
     }
     enum rules_access access =
         act->action == AVOCET_DELIVER ? RULES_READ : RULES_WRITE;

@@ -13,12 +13,16 @@
  * AVOCET_ALLOW and the client's rules in avocet_result.data, packed as in
  * plugins/kit/rights.h. The result is AVOCET_IGNORE if no rule denies. */
 #define DELIVERY_RULES_ACTION 0x101U
-/* In avocet_act.flags, with AVOCET_DELIVER: those rules deny the message. The
- * host applies that at the plugin's place in the order. */
-#define DELIVERY_RULES_ACT_DENIED (UINT64_C(1) << 61U)
+/* In avocet_act.flags, with AVOCET_DELIVER: the result of delivery_rules_deny()
+ * is the 16 bits from this one on. The host denies the message at that plugin's
+ * place in the order. */
+#define DELIVERY_RULES_ACT_SHIFT 40U
 
-/* Is the first matching rule one that denies? Pure. */
-bool delivery_rules_deny(struct bytes rules, const struct avocet_client *client,
-                         const struct avocet_act *act);
+/* `rules` are those of all plugins, as the host has collected them. Each plugin
+ * has its rank among those with rules (16 bits, from 1), and a blob. Returns
+ * the first rank whose first matching rule denies, or 0. Pure. */
+uint16_t delivery_rules_deny(struct bytes rules,
+                             const struct avocet_client *client,
+                             const struct avocet_act *act);
 
 #endif

@@ -20,8 +20,18 @@ bool passwd_gave_grant(struct bytes grant);
 /* At a reload, before the instance `state` of "password-file" is in use: it
  * replaces the instance `previous`. */
 void passwd_succeed(void *state, const void *previous);
+/* Has the file had no user since the node started? Any thread. */
+bool passwd_is_unused(const void *state);
 /* For a client with that plugin's grant: has its user been removed, or got
  * another password? Any thread. */
 bool passwd_revokes(const void *state, const struct avocet_client *client);
+
+/* For an instance of "psk-file", on any thread. The stamp is a hash of the
+ * identity's key, valid in this process. False if there is no such identity. */
+bool psk_stamp(const void *state, const char *identity, uint64_t *stamp);
+/* Is the file empty, or has it an invalid line? It then revokes no key. */
+bool psk_is_in_doubt(const void *state);
+/* At a reload: logs and counts that, if so. */
+void psk_report_doubt(const void *state);
 
 #endif

@@ -241,11 +241,31 @@ static bool grant_delivers(struct request *r, struct instance *i)
            call(r, i, 0) == AVOCET_ALLOW;
 }
 
-static bool rules_deny(const struct request *r, const struct instance *i)
+/* How many of the first `count` plugins give delivery rules. */
+static size_t count_rule_sources(const struct realm *realm, size_t count)
 {
-    return (r->act.flags & DELIVERY_RULES_ACT_DENIED) != 0 &&
-           (i->load.plugin.flags & DELIVERY_RULES_PLUGIN_FLAG) != 0 &&
-           i->recheck_ms != 0; /* it has rules, and not only logins */
+    size_t sources = 0;
+    for (size_t n = 0; n < count; n++) {
+        const struct instance *i = &realm->v[n];
+        if ((i->load.plugin.flags & DELIVERY_RULES_PLUGIN_FLAG) != 0 &&
+            i->recheck_ms != 0) { /* it has rules, and not only logins */
+            sources++;
+        }
+    }
+    return sources;
+}
+
+static bool rules_deny(const struct request *r)
+{
+    uint16_t rank = (uint16_t)(r->act.flags >> DELIVERY_RULES_ACT_SHIFT);
+    if (rank == 0) {
+        return false;
+    }
+    /* A reload may have removed a plugin since the rules were collected. */
+    size_t passed = count_rule_sources(r->realm, r->at + 1);
+    return passed > 0 &&
+           (passed == rank ||
+            passed == count_rule_sources(r->realm, r->realm->count));
 }
 
 int request_ask(struct request **request)
@@ -256,7 +276,7 @@ int request_ask(struct request **request)
             if (grant_delivers(r, &r->realm->v[r->at])) {
                 return AVOCET_ALLOW;
             }
-            if (rules_deny(r, &r->realm->v[r->at])) {
+            if (rules_deny(r)) {
                 return AVOCET_DENY;
             }
             continue;
@@ -298,7 +318,10 @@ static int take_result(struct request *r, int answer,
     }
     if (result != NULL && r->act.action == DELIVERY_RULES_ACTION &&
         answer == AVOCET_ALLOW) {
-        buf_add(&r->data, result->data.data, result->data.size);
+        buf_add_u16(&r->data,
+                    (uint16_t)count_rule_sources(r->realm, r->at + 1));
+        buf_add_blob(&r->data, bytes_of(result->data.data, result->data.size));
+        return AVOCET_IGNORE; /* a later plugin may have rules too */
     }
     return answer == AVOCET_LATER ? AVOCET_ERROR : answer;
 }
@@ -421,7 +444,7 @@ static int ask(struct request *on_stack, struct host_login *login,
             buf_add(login->username, r->username.data, r->username.len);
         }
     }
-    if (answer == AVOCET_ALLOW && data != NULL) {
+    if (answer != AVOCET_LATER && data != NULL) {
         buf_add(data, r->data.data, r->data.len);
     }
     if (answer != AVOCET_LATER && r != on_stack) {

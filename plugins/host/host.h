@@ -70,9 +70,11 @@ bool host_has_keys(const struct host *h, unsigned realm);
 /* Is there an instance of this built-in plugin? */
 bool host_has_plugin(const struct host *h, unsigned realm,
                      const struct avocet_plugin *plugin);
-/* Is there one that checks logins, other than this built-in one (or NULL)? */
-bool host_has_logins(const struct host *h, unsigned realm,
-                     const struct avocet_plugin *except);
+/* Is there one that checks logins? */
+bool host_has_logins(const struct host *h, unsigned realm);
+/* Can one other than the user database admit a user? A password file that has
+ * never had a user, like that of a new Helm release, cannot. */
+bool host_has_other_users(const struct host *h, unsigned realm);
 /* Does one of the realm authorize by rules that `other` has too? That is so if
  * `other` has the same plugin, with at least the same options. */
 bool host_shares_rules(const struct host *h, unsigned realm, unsigned other);
@@ -106,7 +108,8 @@ int host_authorise(struct host *h, unsigned realm,
                    const struct avocet_client *client,
                    const struct avocet_act *act,
                    const struct host_question *question);
-/* Asks DELIVERY_RULES_ACTION. With AVOCET_ALLOW, appends them to `rules`. */
+/* Asks the plugins for DELIVERY_RULES_ACTION, and appends their rules to
+ * `rules`. These are incomplete after AVOCET_ERROR or AVOCET_BUSY. */
 int host_delivery_rules(struct host *h, unsigned realm,
                         const struct avocet_client *client,
                         const struct avocet_act *act,
@@ -141,7 +144,7 @@ struct host_identity {
 size_t host_psk_key(struct host *h, unsigned realm,
                     const struct host_identity *id, uint8_t *key, size_t size);
 
-/* ---- logins from a password file (password_file.c) */
+/* ---- logins from a password or PSK file (login_files.c) */
 
 /* At a reload, before `h` is in use: its `realm` serves the clients of
  * `previous_realm` in `previous`. Call it at most once for a realm. */
@@ -150,6 +153,12 @@ void host_succeed(struct host *h, unsigned realm, const struct host *previous,
 /* Did a password file admit the client, which no longer would? */
 bool host_revokes(const struct host *h, unsigned realm,
                   const struct avocet_client *client);
+/* A string that names the identity and its key in a PSK file, for mem_free().
+ * NULL if no file has the identity. */
+char *host_psk_login(const struct host *h, unsigned realm,
+                     const char *identity);
+/* `login` is from an earlier host: has its key been removed or replaced? */
+bool host_psk_revokes(const struct host *h, unsigned realm, const char *login);
 
 /* ---- hooks (hooks.c) */
 

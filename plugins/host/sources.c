@@ -1,18 +1,35 @@
 /* Compares the sources of logins and rules that the realms have. */
 #include "plugins/api/delivery_rules.h"
+#include "plugins/api/shipped.h"
 #include "plugins/host/private.h"
 
 #include <assert.h>
 #include <string.h>
 
-bool host_has_logins(const struct host *h, unsigned realm,
-                     const struct avocet_plugin *except)
+static bool checks_logins(const struct avocet_plugin *p)
+{
+    return p->authenticate != NULL || p->exchange_start != NULL;
+}
+
+bool host_has_logins(const struct host *h, unsigned realm)
 {
     assert(realm < h->realm_count);
     for (size_t n = 0; n < h->realms[realm].count; n++) {
-        const struct avocet_plugin *p = &h->realms[realm].v[n].load.plugin;
-        if ((p->authenticate != NULL || p->exchange_start != NULL) &&
-            (except == NULL || p->open != except->open)) {
+        if (checks_logins(&h->realms[realm].v[n].load.plugin)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool host_has_other_users(const struct host *h, unsigned realm)
+{
+    assert(realm < h->realm_count);
+    for (size_t n = 0; n < h->realms[realm].count; n++) {
+        const struct instance *i = &h->realms[realm].v[n];
+        const struct avocet_plugin *p = &i->load.plugin;
+        if (checks_logins(p) && p->open != database_plugin.open &&
+            !(p->open == passwd_plugin.open && passwd_is_unused(i->state))) {
             return true;
         }
     }

@@ -5,6 +5,7 @@
 #include "plugins/kit/filter.h"
 #include "plugins/kit/selector.h"
 
+#include <assert.h>
 #include <string.h>
 
 #define PACKED 1u
@@ -348,12 +349,22 @@ struct bytes rights_cut_after_denials(struct bytes packed)
     return bytes_of(packed.p, size);
 }
 
-bool delivery_rules_deny(struct bytes rules, const struct avocet_client *client,
-                         const struct avocet_act *act)
+uint16_t delivery_rules_deny(struct bytes rules,
+                             const struct avocet_client *client,
+                             const struct avocet_act *act)
 {
     const struct rights_names names = {
         .client_id = bytes_of(client->client_id.data, client->client_id.size),
         .username = bytes_of(client->username.data, client->username.size),
         .address = bytes_of(client->address.data, client->address.size)};
-    return rights_judge(rules, act, &names) == AVOCET_DENY;
+    struct reader in = reader_of(rules);
+    while (reader_left(&in) > 0) {
+        uint16_t rank = reader_u16(&in);
+        struct bytes own = reader_blob(&in);
+        assert(rank > 0 && !in.failed);
+        if (rights_judge(own, act, &names) == AVOCET_DENY) {
+            return rank;
+        }
+    }
+    return 0;
 }

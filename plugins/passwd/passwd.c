@@ -105,6 +105,12 @@ void passwd_succeed(void *state, const void *previous)
     }
 }
 
+bool passwd_is_unused(const void *state)
+{
+    const struct passwd *p = state;
+    return users_are_none(p->users);
+}
+
 bool passwd_revokes(const void *state, const struct avocet_client *client)
 {
     const struct passwd *p = state;

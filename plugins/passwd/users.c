@@ -162,6 +162,11 @@ void users_destroy(struct users *u)
     mem_free(u);
 }
 
+bool users_are_none(const struct users *u)
+{
+    return u->count + u->absent_count == 0;
+}
+
 bool users_have_scram(const struct users *u)
 {
     return u->scram_count > 0;
@@ -207,7 +212,7 @@ enum users_doubt users_succeed(struct users *u, const struct users *previous)
             memcpy(user->stamp, old->stamp, sizeof user->stamp);
         }
     }
-    if (u->count + u->absent_count == 0) {
+    if (users_are_none(u)) {
         return USERS_TRUSTED; /* it has never had a user */
     }
     return u->doubt == USERS_TRUSTED && rehashed ? USERS_REHASHED : u->doubt;

@@ -12,6 +12,8 @@ struct users;
 int users_create(struct users **out, struct lines *lines, char *error,
                  size_t error_size);
 void users_destroy(struct users *u); /* accepts NULL */
+/* Has it no user, and has no reload left the clients of earlier ones? */
+bool users_are_none(const struct users *u);
 bool users_have_scram(const struct users *u);
 
 /* NULL: no such user. */

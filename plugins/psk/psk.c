@@ -15,6 +15,9 @@
 
 struct psk {
     struct hashmap keys;
+    const struct avocet_host *host;
+    const char *file; /* belongs to the host */
+    bool has_keys, has_invalid_line;
 };
 
 struct key {
@@ -103,6 +106,7 @@ static int add_entry(void *ctx, struct lines *lines, struct bytes identity,
         free_key(k);
         return 0;
     }
+    p->has_keys = true;
     memcpy(k + 1, identity.p, identity.len);
     k->identity = bytes_of(k + 1, identity.len);
     hashmap_add(&p->keys, &k->by_identity,
@@ -144,6 +148,9 @@ static int psk_open(const struct avocet_host *host,
     struct psk *p = mem_zalloc(1, sizeof *p);
     int rc = lines_read_entries(&lines, "IDENTITY:HEXKEY", add_entry, p, error,
                                 error_size);
+    p->host = host;
+    p->file = file;
+    p->has_invalid_line = lines.skipped > 0;
     lines_close(&lines);
     if (rc != 0) {
         psk_close(p);
@@ -162,6 +169,36 @@ static size_t psk_key(void *state, uint32_t listener, const char *hint,
     }
     memcpy(key, k->bytes, k->size);
     return k->size;
+}
+
+bool psk_stamp(const void *state, const char *identity, uint64_t *stamp)
+{
+    const struct key *k = find(state, bytes_str(identity));
+    if (k != NULL) {
+        *stamp = hash_bytes(k->bytes, k->size);
+    }
+    return k != NULL;
+}
+
+bool psk_is_in_doubt(const void *state)
+{
+    const struct psk *p = state;
+    return !p->has_keys || p->has_invalid_line;
+}
+
+void psk_report_doubt(const void *state)
+{
+    const struct psk *p = state;
+    if (!psk_is_in_doubt(p)) {
+        return;
+    }
+    char warning[512];
+    (void)snprintf(warning, sizeof warning,
+                   "%.256s has %s, so no client is disconnected; correct the "
+                   "file and reload",
+                   p->file, p->has_keys ? "an invalid line" : "no keys");
+    p->host->log(p->host, AVOCET_LOG_WARNING, warning);
+    p->host->count(p->host, p->host->metric(p->host, "unenforced"), 1);
 }
 
 const struct avocet_plugin psk_plugin = {

@@ -206,6 +206,25 @@ class PostgresTest(Subscribers, LoginCase):
         self.sql("INSERT INTO mqtt_acl VALUES (0, 'alice', 'deny', 'all', 'home/safe')")
         self.await_only_the_lamp(alice)
 
+    def test_the_deny_rows_of_each_plugin_apply_at_its_place(self):
+        self.add_rules("first", ("deny", "all", "home/safe"))
+        self.add_rules("second", ("deny", "all", "home/door"), ("deny", "all", "home/lamp"),
+                       ("allow", "all", "home/#"))
+        first, second = (ACL_QUERY.replace("${username}", f"'{name}'")
+                         for name in ("first", "second"))
+        self.start([*self.plugin(acl_query=first), "user_database true",
+                    *self.plugin(auth_query=None, acl_query=second)])
+        self.assertEqual(self.node.api(
+            "/api/v5/authorization/sources/built_in_database/rules/all", "POST", {"rules": [
+                {"permission": "allow", "action": "all", "topic": topic}
+                for topic in ("home/safe", "home/lamp")]})[0], 204)
+        for client_id in "loads-the-rules", "finds-them-cached":
+            alice = self.client("alice", "secret", client_id)
+            self.assertEqual(alice.subscribe("home/#", 1), [1])
+            self.send("home/door")
+            self.send_both()
+            self.assert_gets_only_the_lamp(alice)
+
     def test_an_earlier_source_overrules_a_deny_row(self):
         self.add_rules("alice", ("deny", "all", "home/safe"), ("allow", "all", "home/#"))
         self.start(["user_database true", *self.plugin(acl_query=ACL_QUERY)])

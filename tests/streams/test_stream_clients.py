@@ -219,7 +219,7 @@ class AuthorizationTest(StreamCase):
     @classmethod
     def setUpClass(cls):
         path = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()), "acl")
-        path.write_text("topic read acl/#\ntopic deny acl/secret\n")
+        path.write_text("topic read $stream/#\ntopic read acl/#\ntopic deny acl/secret\n")
         cls.options = ("user_database true", f"acl_file {path}")
         super().setUpClass()
 

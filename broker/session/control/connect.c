@@ -502,7 +502,7 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     if (!within_takeover_rate(s)) {
         return connect_refuse(s, p->version, REASON_CONNECTION_RATE_EXCEEDED);
     }
-    owner_assess_name(s);
+    owner_assess_name(s, p->has_username || p->has_password);
     s->connecting->authorizing = true;
     enum session_decision login = revocation_admit(s, p->clean_start);
     if (login != SESSION_ALLOW) {

@@ -18,13 +18,15 @@ static enum session_names names_of(const struct session *s)
                             : SESSION_NAMES_LABELS;
 }
 
-void owner_assess_name(struct session *s)
+void owner_assess_name(struct session *s, bool has_credentials)
 {
+    bool proved = s->extra != NULL &&
+                  (s->extra->proved != NULL || s->extra->auth != NULL);
+    s->anonymous = !proved && !s->own_bridge &&
+                   !(has_credentials && names_of(s) == SESSION_NAMES_CHECKED);
     if (session_username(s).len == 0) {
         return;
     }
-    bool proved = s->extra != NULL &&
-                  (s->extra->proved != NULL || s->extra->auth != NULL);
     s->name_checked = proved || names_of(s) == SESSION_NAMES_CHECKED;
     s->name_ignored = !proved && names_of(s) == SESSION_NAMES_IGNORED;
     if (s->name_ignored) {

@@ -12,8 +12,9 @@
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
-/* Call when the login is accepted. Sets name_checked and name_ignored. */
-void owner_assess_name(struct session *s);
+/* Call when the login is accepted. Sets anonymous, name_checked and
+ * name_ignored. `has_credentials`: CONNECT had a user name or a password. */
+void owner_assess_name(struct session *s, bool has_credentials);
 /* Sets the flags for the owner, and returns exchange_command.may_inherit. */
 bool owner_prepare_open(const struct session *s, struct command_open *open);
 /* Takes an EXCHANGE_INHERIT, and authorizes its subscriptions. */

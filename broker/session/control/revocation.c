@@ -17,7 +17,9 @@
 /* Requests in one iteration. A source may answer from its cache at once. */
 #define STEPS_MAX 256U
 
-#define LOGIN_CAUSE "the user was removed, or has a new password"
+#define LOGIN_CAUSE                                                            \
+    "the user was removed or has a new password or key, or anonymous clients " \
+    "are no longer allowed"
 #define SUBSCRIPTION_CAUSE                                                     \
     "the permission for a subscription is revoked; restore it, remove the "    \
     "subscription, or connect with a clean start"
@@ -38,11 +40,11 @@ static bool has_revoked_login(struct session *s)
 {
     const struct session_access *a = &s->host->access;
     const struct session_identity who = session_who(s);
-    if (who.grant.len == 0 || a->is_revoked == NULL ||
-        !a->is_revoked(a->ctx, &who)) {
+    if ((who.grant.len == 0 && who.psk_login == NULL && !who.anonymous) ||
+        a->is_revoked == NULL || !a->is_revoked(a->ctx, &who)) {
         return false;
     }
-    s->extra->cause = LOGIN_CAUSE;
+    session_extra(s)->cause = LOGIN_CAUSE;
     return true;
 }
 

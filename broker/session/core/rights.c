@@ -25,7 +25,9 @@ struct session_identity session_who(const struct session *s)
             s->extra != NULL ? buf_bytes(&s->extra->rules) : (struct bytes){0},
         .certificate_name =
             bytes_str(s->extra != NULL ? s->extra->certificate_name : NULL),
+        .psk_login = s->extra != NULL ? s->extra->psk_login : NULL,
         .listener = s->listener,
+        .anonymous = s->anonymous,
     };
 }
 

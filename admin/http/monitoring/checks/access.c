@@ -123,16 +123,17 @@ static void check_deny_rules(struct access_checks *c, struct findings *out)
     }
 }
 
-static void check_password_file(struct access_checks *c, struct findings *out)
+static void check_login_file(struct counter_watch *watch, const char *counter,
+                             const char *option, const char *causes,
+                             struct findings *out)
 {
-    if (counter_rose(&c->password_file,
-                     plugin_counter("plugin_password_file_unenforced"),
+    if (counter_rose(watch, plugin_counter(counter),
                      alarm_kinds[ALARM_UNENFORCED].lasts_ms)) {
         struct finding *f = findings_add(
-            out, ALARM_UNENFORCED, bytes_str("password_file"),
+            out, ALARM_UNENFORCED, bytes_str(option),
             "a reload has left clients connected whose login may be revoked: "
-            "password_file was empty, had an invalid line, or had new hashes "
-            "for most users");
+            "%s %s",
+            option, causes);
         finding_advise(f, "the log names the cause; correct the file and "
                           "reload, or kick the clients");
     }
@@ -160,6 +161,11 @@ void access_checks_run(struct access_checks *c, struct findings *out)
     check_database(out);
     check_group_rules(out);
     check_deny_rules(c, out);
-    check_password_file(c, out);
+    check_login_file(
+        &c->password_file, "plugin_password_file_unenforced", "password_file",
+        "was empty, had an invalid line, or had new hashes for most users",
+        out);
+    check_login_file(&c->psk_file, "plugin_psk_file_unenforced", "psk_file",
+                     "was empty or had an invalid line", out);
     check_revocations(c, out);
 }

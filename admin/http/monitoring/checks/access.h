@@ -8,7 +8,8 @@
 
 /* Zero-initialised is valid. */
 struct access_checks {
-    struct counter_watch authentication, deny_rules, password_file, revocations;
+    struct counter_watch authentication, deny_rules, revocations;
+    struct counter_watch password_file, psk_file;
 };
 
 void access_checks_run(struct access_checks *c, struct findings *out);

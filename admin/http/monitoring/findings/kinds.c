@@ -45,7 +45,7 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
     [ALARM_AUTHENTICATION] = {"authentication_unavailable", SEVERITY_CRITICAL,
                               .limit = 1, .per_node = true,
                               .lasts_ms = MINUTE_MS},
-    [ALARM_UNENFORCED] = {"access_unenforced", SEVERITY_WARNING, .limit = 4,
+    [ALARM_UNENFORCED] = {"access_unenforced", SEVERITY_WARNING, .limit = 5,
                           .per_node = true, .lasts_ms = 5 * MINUTE_MS},
 
     [ALARM_GROUP_STALLED] = {"group_stalled", SEVERITY_WARNING, .limit = 32,
