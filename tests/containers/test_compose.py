@@ -14,6 +14,7 @@ DIRECTORY = CHECKOUT / "deploy/docker"
 NODES = [f"avocet_avocet{number}_1" for number in (1, 2, 3)]
 # HAProxy gives up on the servers after its name server has been silent for 30 s.
 RESOLVER_PATIENCE_S = 40
+AWAIT_HAPROXY = "until mosquitto_pub -q 1 -t hello -m world; do sleep 1; done\n"
 
 
 def api(path):
@@ -81,8 +82,21 @@ def keep_gateway_address():
 
 
 class ComposeTest(EngineCase):
+    def admit_anonymous_clients(self):
+        options = DIRECTORY / "cluster.conf"
+        shipped = options.read_text()
+        self.addCleanup(options.write_text, shipped)
+        options.write_text(shipped.replace("user_database true", "allow_anonymous true"))
+
+    def test_clients_need_a_login(self):
+        shell("".join(manual("Docker Compose")))
+        with contextlib.closing(mqtt.Client(1883, version=5)) as client:
+            self.assertEqual(client.connack.reason, 0x87)
+
     def test_it_serves_through_a_kill_and_new_addresses(self):
-        shell(*manual("Docker Compose"))
+        self.admit_anonymous_clients()
+        start = manual("Docker Compose")[0] + AWAIT_HAPROXY
+        shell(start)
         started = time.monotonic()
         with no_message_lost("compose") as progress:
             wait_until_haproxy_uses_all_nodes()
@@ -100,14 +114,14 @@ class ComposeTest(EngineCase):
             time.sleep(max(0, started + RESOLVER_PATIENCE_S - time.monotonic()))
             wait_until_haproxy_uses_all_nodes()
 
-            shell("docker compose -f deploy/docker/compose.yaml down\n" +
-                  manual("Docker Compose")[0])
+            shell("docker compose -f deploy/docker/compose.yaml down\n" + start)
         self.assertEqual(sorted(node["node"] for node in api("/nodes")),
                          [f"avocet@avocet{number}" for number in (1, 2, 3)])
 
     def test_the_manual_upgrades_the_previous_release_without_an_outage(self):
         podman("tag", "avocet:previous", "avocet")
-        start, = manual("Docker Compose")
+        self.admit_anonymous_clients()
+        start = manual("Docker Compose")[0] + AWAIT_HAPROXY
         shell(start.replace("--build", "--no-build") + """
             mosquitto_sub -q 1 -t '$queue/mail' -E
             mosquitto_pub -q 1 -t mail -m waiting
