@@ -93,7 +93,7 @@ class Client:
     def __init__(self, port, client_id="", clean=True, version=4, expiry=None,
                  keepalive=60, will=None, receive_max=None, connect=True,
                  timeout=10, properties=b"", username=None, password=None,
-                 host="127.0.0.1"):
+                 host="127.0.0.1", tls=None):
         self.version = version
         self.timeout = timeout
         self.buffer = b""
@@ -101,6 +101,8 @@ class Client:
         self.early = []  # packets that came before a SUBACK or the answer to a PUBLISH
         self.sock = socket.create_connection((host, port), timeout)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls is not None:  # an ssl.SSLContext
+            self.sock = tls.wrap_socket(self.sock, server_hostname=host)
         if not connect:
             return
         flags = 2 if clean else 0
