@@ -3,7 +3,7 @@
 #include "admin/avocetctl/mqtt.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/net/address.h"
+#include "base/address.h"
 #include "base/rand.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 
 #include "admin/json/reply.h"
 #include "base/mem.h"
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <ctype.h>
 #include <curl/curl.h>

@@ -1,7 +1,7 @@
 #include "admin/avocetd/identify.h"
 
+#include "base/address.h"
 #include "base/error.h"
-#include "base/net/address.h"
 #include "broker/config/config.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/settings.h"

@@ -240,10 +240,19 @@ static int bind_listener(struct http *h, const char *listen, char *error)
                  listen);
         return ERR_INVALID;
     }
+    char tried[ENDPOINT_LIST_SIZE];
+    const struct endpoint *local = endpoint_first_local(&found, tried);
+    if (local == NULL) {
+        snprintf(error, 256,
+                 "cannot bind admin_listener %s: not an address of this host: "
+                 "%s",
+                 listen, tried);
+        return ERR_IO;
+    }
     h->listener = evconnlistener_new_bind(
         h->base, NULL, NULL,
         LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE,
-        SOMAXCONN, (struct sockaddr *)&found.v[0].addr, (int)found.v[0].len);
+        SOMAXCONN, (const struct sockaddr *)&local->addr, (int)local->len);
     if (h->listener == NULL ||
         evhttp_bind_listener(h->evhttp, h->listener) == NULL) {
         snprintf(error, 256, "cannot bind admin_listener %s: %s", listen,

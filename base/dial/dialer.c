@@ -1,9 +1,9 @@
 #include "base/dial/dialer.h"
 
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/net/address.h"
 #include "base/net/endpoint.h"
 #include "base/net/linked_hosts.h"
 

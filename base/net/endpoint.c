@@ -2,8 +2,10 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -59,6 +61,38 @@ static int close_failed(int fd)
     (void)close(fd); /* never used */
     errno = why;
     return -1;
+}
+
+/* Other failures, such as a port in use, are no reason to listen elsewhere. */
+static bool is_local(const struct endpoint *e)
+{
+    int fd = open_socket(e);
+    if (fd < 0) {
+        return errno != EAFNOSUPPORT;
+    }
+    bool local = bind(fd, (const struct sockaddr *)&e->addr, e->len) == 0 ||
+                 errno != EADDRNOTAVAIL;
+    (void)close(fd); /* never used */
+    return local;
+}
+
+const struct endpoint *endpoint_first_local(const struct endpoints *all,
+                                            char *tried)
+{
+    tried[0] = '\0';
+    for (size_t i = 0; i < all->count; i++) {
+        const struct endpoint *e = &all->v[i];
+        if (is_local(e)) {
+            return e;
+        }
+        char host[ENDPOINT_HOST_SIZE] = "?";
+        (void)getnameinfo((const struct sockaddr *)&e->addr, e->len, host,
+                          sizeof host, NULL, 0, NI_NUMERICHOST);
+        size_t len = strlen(tried);
+        (void)snprintf(tried + len, ENDPOINT_LIST_SIZE - len, "%s%s",
+                       i > 0 ? ", " : "", host);
+    }
+    return NULL;
 }
 
 int endpoint_listen(const struct endpoint *e)

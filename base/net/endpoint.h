@@ -14,6 +14,11 @@ bool endpoint_is_loopback(const struct endpoint *e);
  * bytes; an IPv4-mapped one as IPv4. False if the connection is gone. */
 bool endpoint_peer_host(int fd, char *host);
 
+/* The first address that this host has. If it has none, returns NULL, and lists
+ * them all in `tried`, which is truncated to ENDPOINT_LIST_SIZE bytes. */
+#define ENDPOINT_LIST_SIZE 128U
+const struct endpoint *endpoint_first_local(const struct endpoints *all,
+                                            char *tried);
 /* A non-blocking listening socket, or -1 with errno. */
 int endpoint_listen(const struct endpoint *e);
 /* A non-blocking socket that is connecting (or connected), or -1 with errno. */

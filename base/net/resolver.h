@@ -6,7 +6,7 @@
 #ifndef BASE_NET_RESOLVER_H
 #define BASE_NET_RESOLVER_H
 
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <stddef.h>
 #include <sys/socket.h>

@@ -1,7 +1,7 @@
 #include "broker/bridge/settings.h"
 
 #include "base/mem.h"
-#include "base/net/address.h"
+#include "base/address.h"
 #include "base/units.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/topic.h"

@@ -1,6 +1,8 @@
 /* Options of the cluster and its messages that are not one plain value. */
 #include "broker/config/parser.h"
 
+#include "base/address.h"
+
 #include <string.h>
 
 void config_take_cluster_node(struct config_parser *p, char **words, size_t n)
@@ -24,6 +26,16 @@ void config_take_cluster_node(struct config_parser *p, char **words, size_t n)
         config_complain(p, "too many cluster_node lines; the limit is %u",
                         CLUSTER_NODES_MAX);
         return;
+    }
+    /* No errors: a node with data does not depend on this line, and a wildcard
+     * reaches the nodes on this host. */
+    enum address_class kind = address_classify(bytes_str(words[1]));
+    if (kind == ADDRESS_MALFORMED) {
+        config_warn(p, "has an invalid host, with which an empty node cannot "
+                       "found or join a cluster");
+    } else if (kind == ADDRESS_WILDCARD) {
+        config_warn(p, "has a wildcard address, at which other hosts cannot "
+                       "reach that node");
     }
     struct cluster_member *m = &c->members[c->member_count++];
     *m = (struct cluster_member){.id = id, .voter = true};

@@ -2,7 +2,7 @@
 #include "broker/config/parser.h"
 
 #include "base/mem.h"
-#include "base/net/address.h"
+#include "base/address.h"
 #include "base/units.h"
 #include "broker/config/plugin_lists.h"
 

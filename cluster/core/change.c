@@ -2,6 +2,7 @@
  * the leader. */
 #include "base/error.h"
 #include "base/log.h"
+#include "base/address.h"
 #include "cluster/core/internal.h"
 
 /* For a promotion to catch up, or a former leader to be heard. */
@@ -49,6 +50,18 @@ static bool is_valid_member(uint64_t id, const char *address)
            strlen(address) < CLUSTER_ADDRESS_SIZE;
 }
 
+static bool is_address_of_another(const struct consensus_config *config,
+                                  uint64_t id, const char *address)
+{
+    for (size_t i = 0; i < config->n; i++) {
+        if (config->servers[i].id != id &&
+            address_equal(config->servers[i].address, address)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int core_member_add_as(struct core *c, uint64_t id, const char *address,
                        bool replica)
 {
@@ -63,12 +76,12 @@ int core_member_add_as(struct core *c, uint64_t id, const char *address,
     }
     /* The node was quicker than the operator who started it. */
     if (at < config.n && (c->volunteers & CLUSTER_NODE_BIT(id)) != 0 &&
-        strcmp(config.servers[at].address, address) == 0) {
+        address_equal(config.servers[at].address, address)) {
         c->volunteers &= ~CLUSTER_NODE_BIT(id);
         return 0;
     }
     if (at < config.n || config.n == CLUSTER_NODES_MAX ||
-        core_address_taken(&config, address)) {
+        is_address_of_another(&config, id, address)) {
         return ERR_EXISTS;
     }
     struct consensus_server *s = &config.servers[config.n++];
@@ -96,7 +109,7 @@ int core_member_move(struct core *c, uint64_t id, const char *address)
     if (strcmp(s->address, address) == 0) {
         return 0;
     }
-    if (core_address_taken(&config, address)) {
+    if (is_address_of_another(&config, id, address)) {
         return ERR_EXISTS;
     }
     memcpy(s->address, address, strlen(address) + 1);

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/address.h"
 #include "base/planted.h"
 #include "cluster/core/internal.h"
 
@@ -77,8 +78,8 @@ void core_close_own(struct core *c)
 
 /* ---- start and end */
 
-bool core_address_taken(const struct consensus_config *config,
-                        const char *address)
+static bool address_taken(const struct consensus_config *config,
+                          const char *address)
 {
     for (size_t i = 0; i < config->n; i++) {
         if (strcmp(config->servers[i].address, address) == 0) {
@@ -96,7 +97,7 @@ static int bootstrap_config(const struct core_options *opt,
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         for (size_t i = 0; i < opt->bootstrap_n; i++) {
             const struct cluster_member *m = &opt->bootstrap[i];
-            if (m->id != id || core_address_taken(out, m->address)) {
+            if (m->id != id || address_taken(out, m->address)) {
                 continue;
             }
             struct consensus_server *s = &out->servers[out->n++];
@@ -172,6 +173,17 @@ static int raft_create(struct core *c, const struct core_start *start,
         return rc;
     }
     bool empty = start->term == 0 && start->n == 0 && at->index == 0;
+    /* A node with data uses the stored addresses, and a single one none. */
+    for (size_t i = 0; empty && bootstrap.n > 1 && i < bootstrap.n; i++) {
+        const struct consensus_server *s = &bootstrap.servers[i];
+        if (address_classify(bytes_str(s->address)) == ADDRESS_MALFORMED) {
+            (void)snprintf(error, 256,
+                           "cluster_node %llu has the invalid address '%s': "
+                           "expected a host name or IP address, and a port",
+                           (unsigned long long)s->id, s->address);
+            return ERR_INVALID;
+        }
+    }
     formation_init(&c->formation, &bootstrap, c->opt.id, c->opt.replica, empty);
     /* A node that lists only itself has nobody to ask. */
     uint32_t origin = 0;

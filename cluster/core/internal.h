@@ -171,9 +171,6 @@ bool core_linked(const struct core *c, uint64_t node);
 bool core_is_leader(const struct core *c);
 /* Ends the own incarnation and tells the user what was lost. */
 void core_close_own(struct core *c);
-/* Does a member have it already? */
-bool core_address_taken(const struct consensus_config *config,
-                        const char *address);
 
 /* ---- change.c */
 /* Goes on with the removal of a voter, or gives it up. */

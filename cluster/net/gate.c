@@ -379,8 +379,16 @@ static int bind_listener(const struct gate_options *opt, char *error)
                        opt->listen);
         return rc;
     }
+    char tried[ENDPOINT_LIST_SIZE];
+    const struct endpoint *local = endpoint_first_local(&at, tried);
+    if (local == NULL) {
+        (void)snprintf(error, 256,
+                       "cannot listen on '%s': not an address of this host: %s",
+                       opt->listen, tried);
+        return ERR_IO;
+    }
     if (opt->tls == NULL && opt->self->secrets.primary[0] == '\0' &&
-        !endpoint_is_loopback(&at.v[0])) {
+        !endpoint_is_loopback(local)) {
         (void)snprintf(error, 256,
                        "the cluster listener '%s' is not on loopback: "
                        "configure certificates (cluster_certfile), or a secret "
@@ -389,13 +397,13 @@ static int bind_listener(const struct gate_options *opt, char *error)
                        opt->listen);
         return ERR_DENIED;
     }
-    int fd = endpoint_listen(&at.v[0]);
+    int fd = endpoint_listen(local);
     if (fd < 0) {
         (void)snprintf(error, 256, "cannot listen on '%s': %s", opt->listen,
                        strerror(errno));
         return ERR_IO;
     }
-    if (opt->tls == NULL && !endpoint_is_loopback(&at.v[0])) {
+    if (opt->tls == NULL && !endpoint_is_loopback(local)) {
         log_warning(
             "cluster",
             "cluster traffic on %s is not encrypted: see cluster_certfile",

@@ -48,6 +48,12 @@ class BundleTest(unittest.TestCase):
             if path.is_file() and path.suffix != ".crt":
                 self.assertEqual(path.stat().st_mode & 0o777, 0o600, path)
 
+    def test_an_ipv6_address_may_have_brackets(self):
+        self.assertIn("twice", self.init("[2001:db8::1]", "2001:db8::1", status=2))
+        self.assertIn("invalid host", self.init("[2001:db8::1]:7880", status=2))
+        self.init("[2001:db8::1]", "2001:db8::2")
+        self.assertEqual(self.ids(), {"2001:db8::1": 1, "2001:db8::2": 2})
+
     def test_a_repeat_changes_nothing_in_any_order(self):
         self.init("a", "b", "c", "--name", "*.mqtt.test")
         before = self.bundles()

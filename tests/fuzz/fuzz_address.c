@@ -1,5 +1,5 @@
 /* HOST:PORT. Where both parsers find a port, they agree on the host. */
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <assert.h>
 

@@ -105,11 +105,11 @@ class RotatingNames(socketserver.BaseRequestHandler):
 
 @unittest.skipUnless(has_namespaces(), "this user cannot create a mount namespace")
 class NamesTest(unittest.TestCase):
-    def run_in_own_network(self):
+    def run_in_own_network(self, names="dns"):
         """Runs this test again where the only name server is at 127.0.0.1."""
         with tempfile.TemporaryDirectory() as files:
             pathlib.Path(files, "resolv.conf").write_text("nameserver 127.0.0.1\n")
-            pathlib.Path(files, "nsswitch.conf").write_text("hosts: dns\n")
+            pathlib.Path(files, "nsswitch.conf").write_text(f"hosts: {names}\n")
             done = subprocess.run(
                 ["unshare", "--net", "--mount", *(["-r"] if os.geteuid() else []), "sh", "-ec",
                  'ip link set lo up; cd "$0"; for f in *; do mount --bind $f /etc/$f; done; '
@@ -133,6 +133,45 @@ class NamesTest(unittest.TestCase):
             new.wait_serving(30)  # by a snapshot
             self.assert_qos0_arrives(new, senders=c.nodes[:2])
             self.assertEqual([node.log_count("snapshot not sent") for node in c.nodes], [0, 0, 0])
+
+    def test_a_listener_takes_the_first_address_of_its_name_that_is_local(self):
+        if "OWN_NETWORK" not in os.environ:
+            self.run_in_own_network(names="files")
+            return
+        # The resolver puts an IPv6 address first if it has a route.
+        subprocess.run(["ip", "address", "add", "2001:db8::1/64", "dev", "lo"], check=True)
+        with NamedCluster(2, OLD_ADDRESSES) as c:
+            node = c.nodes[0]
+            node.kill()
+            node.listen_for_peers_on("node3.test")
+            c.write_hosts(OLD_ADDRESSES[:2] + [(3, "2001:db8::8"), (3, "2001:db8::9")])
+            node.start()
+            self.assertEqual(node.wait_ended(), 1)
+            self.assertTrue(node.log_count("address of this host: 2001:db8::8, 2001:db8::9"))
+            c.write_hosts(OLD_ADDRESSES[:2] + [(3, "2001:db8::9"), (3, OLD_ADDRESSES[0][1])])
+            node.start()
+            node.wait_serving(30)
+
+    def test_an_address_that_names_no_node_is_refused(self):
+        with Cluster(2) as c:
+            for address in ("[]:1", "0.0.0.0:1", "[::]:1", "avocet@node3:1", "node3 :1"):
+                status, body = c.leader().api("/api/v5/cluster/members", "POST",
+                                              {"id": 3, "address": address})
+                self.assertEqual(status, 400)
+                self.assertIn("invalid address", body["message"])
+            node = c.nodes[0]
+            node.kill()
+            with open(node.config, "a") as config:
+                config.write("\ncluster_node 3 avocet@node3:1\ncluster_node 4 0.0.0.0:1\n")
+            node.start()
+            node.wait_serving(30)
+            self.assertTrue(node.log_count("cluster_node has an invalid host"))
+            self.assertTrue(node.log_count("cluster_node has a wildcard address"))
+            node.kill()
+            shutil.rmtree(node.dir + "/data")
+            node.start()
+            self.assertEqual(node.wait_ended(), 1)
+            self.assertTrue(node.log_count("cluster_node 3 has the invalid address"))
 
     def test_every_address_of_a_name_is_tried(self):
         # No node listens on ::1.

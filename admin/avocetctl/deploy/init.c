@@ -5,6 +5,7 @@
 #include "admin/avocetctl/deploy/archive.h"
 #include "admin/avocetctl/deploy/bundle.h"
 #include "admin/avocetctl/deploy/system.h"
+#include "base/address.h"
 #include "base/mem.h"
 #include "base/rand.h"
 
@@ -69,6 +70,16 @@ static int load_plan(struct plan *plan)
     return rc;
 }
 
+/* Rewrites "[IPV6]" in place. */
+static void remove_brackets(char *word)
+{
+    struct address_parts parts = address_split(bytes_str(word));
+    if (!parts.has_port && strchr(word, ':') != NULL) {
+        memmove(word, parts.host.p, parts.host.len);
+        word[parts.host.len] = '\0';
+    }
+}
+
 static int check_hosts(const struct control *c)
 {
     struct hosts seen = {0};
@@ -76,6 +87,7 @@ static int check_hosts(const struct control *c)
         return control_usage("a cluster has at most %u nodes", CERTS_NODES_MAX);
     }
     for (int i = 0; i < c->count; i++) {
+        remove_brackets(c->words[i]);
         if (!host_is_valid(c->words[i])) {
             return control_usage("invalid host '%s'; give a name or IP address "
                                  "of at most %u characters, without a port",

@@ -1,7 +1,7 @@
 #include "admin/http/core/origin.h"
 
 #include "base/bytes.h"
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <arpa/inet.h>
 #include <strings.h>

@@ -1,7 +1,7 @@
 #include "admin/http/core/proxy.h"
 
 #include "admin/json/text.h"
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <ctype.h>
 #include <event2/http.h>

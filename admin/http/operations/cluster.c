@@ -6,7 +6,7 @@
 #include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <stdio.h>
 
@@ -212,12 +212,12 @@ void api_cluster_join(struct request *q)
                       "id must be an integer from 1 to 63");
         return;
     }
-    struct host_port at;
-    if (address.len >= sizeof c.address || !address_parse(address, &at) ||
-        at.host[0] == '\0' || at.port == 0) {
+    if (address.len >= sizeof c.address ||
+        address_classify(address) != ADDRESS_SPECIFIC) {
         request_error(q, 400, "BAD_REQUEST",
-                      "invalid address \"%s\": expected the HOST:PORT of the "
-                      "node's cluster_listener, at most 63 bytes",
+                      "invalid address \"%s\": expected the HOST:PORT at which "
+                      "the other nodes reach its cluster_listener, at most 63 "
+                      "bytes",
                       FIELD_TEXT(q, "address"));
         return;
     }

@@ -2,7 +2,7 @@
 
 #include "admin/http/core/records.h"
 #include "admin/http/validate/validate_common.h"
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

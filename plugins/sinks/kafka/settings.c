@@ -1,6 +1,6 @@
 #include "plugins/sinks/kafka/settings.h"
 
-#include "base/net/address.h"
+#include "base/address.h"
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/common/template.h"

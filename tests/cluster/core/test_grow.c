@@ -220,6 +220,8 @@ Test(grow, only_a_member_that_is_down_moves_and_only_to_a_free_address)
     kill_node(id);
     run(4500);
     cr_assert_eq(core_member_move(leader, id, third.address), ERR_EXISTS);
+    third.address[0] = 'N'; /* another notation of the same address */
+    cr_assert_eq(core_member_move(leader, id, third.address), ERR_EXISTS);
     cr_assert_eq(core_member_move(leader, id, "new 1"), ERR_INVALID);
     cr_assert_eq(core_member_move(leader, id, "new:1"), 0);
     run(100);

@@ -1,4 +1,4 @@
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <criterion/criterion.h>
 
@@ -71,4 +71,37 @@ Test(address, the_host_has_a_limit)
     struct host_port at;
     cr_expect_not(address_parse(bytes_str(text), &at));
     cr_expect(address_parse(bytes_str(text + 1), &at));
+}
+
+Test(address, a_destination_needs_a_specific_host)
+{
+    static const struct {
+        const char *text;
+        enum address_class kind;
+    } cases[] = {
+        {"node_1.test:1", ADDRESS_SPECIFIC},
+        {"[fe80::1%e]:1", ADDRESS_SPECIFIC},
+        {"::1:7880", ADDRESS_SPECIFIC},
+        {"0.0.0.0:1", ADDRESS_WILDCARD},
+        {"[0:0::0]:1", ADDRESS_WILDCARD},
+        {"[]:1", ADDRESS_MALFORMED},
+        {"avocet@a:1", ADDRESS_MALFORMED},
+        {"a :1", ADDRESS_MALFORMED},
+        {":1", ADDRESS_MALFORMED},
+        {"a:0", ADDRESS_MALFORMED},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        cr_expect_eq(address_classify(bytes_str(cases[i].text)), cases[i].kind,
+                     "%s", cases[i].text);
+    }
+}
+
+Test(address, equality_ignores_the_notation)
+{
+    cr_expect(address_equal("::1:7880", "[0:0::1]:7880"));
+    cr_expect(address_equal("Node1:7880", "node1:07880"));
+    cr_expect(address_equal("-", "-"));
+    cr_expect_not(address_equal("[::1]:7880", "[::1]:7881"));
+    cr_expect_not(address_equal("[::1]:7880", "[::2]:7880"));
+    cr_expect_not(address_equal("-", "a:1"));
 }

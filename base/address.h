@@ -1,7 +1,7 @@
-/* Splits "HOST:PORT" and "[IPV6]:PORT". Neither function resolves the host or
- * checks its characters. Pure. */
-#ifndef BASE_NET_ADDRESS_H
-#define BASE_NET_ADDRESS_H
+/* Splits "HOST:PORT" and "[IPV6]:PORT". No function resolves the host, and only
+ * address_classify() checks its characters. Pure. */
+#ifndef BASE_ADDRESS_H
+#define BASE_ADDRESS_H
 
 #include "base/bytes.h"
 
@@ -27,5 +27,18 @@ struct host_port {
  * needs no brackets. Returns false for any other text, and if the host is too
  * long. */
 bool address_parse(struct bytes text, struct host_port *out);
+
+enum address_class {
+    ADDRESS_MALFORMED, /* no host, no port, or a character that no host has */
+    ADDRESS_WILDCARD,  /* 0.0.0.0 or ::, which each host takes for itself */
+    ADDRESS_SPECIFIC,
+};
+
+/* Classifies HOST:PORT as a destination. */
+enum address_class address_classify(struct bytes text);
+
+/* Compares two HOST:PORT texts, ignoring brackets, the case of names and the
+ * notation of IPv6. Text that does not parse equals only itself. */
+bool address_equal(const char *a, const char *b);
 
 #endif

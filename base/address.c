@@ -1,7 +1,8 @@
-#include "base/net/address.h"
+#include "base/address.h"
 
 #include <arpa/inet.h>
 #include <string.h>
+#include <strings.h>
 
 static const uint8_t *find(struct bytes text, char c)
 {
@@ -75,4 +76,41 @@ bool address_parse(struct bytes text, struct host_port *out)
     }
     *bytes_put((uint8_t *)out->host, parts.host) = '\0';
     return strchr(out->host, ':') == NULL || is_ipv6(out->host);
+}
+
+/* Gives an IPv6 host its canonical notation. */
+static bool parse_canonical(struct bytes text, struct host_port *out)
+{
+    struct in6_addr ip;
+    return address_parse(text, out) &&
+           (inet_pton(AF_INET6, out->host, &ip) != 1 ||
+            inet_ntop(AF_INET6, &ip, out->host, sizeof out->host) != NULL);
+}
+
+enum address_class address_classify(struct bytes text)
+{
+    struct host_port at;
+    if (!parse_canonical(text, &at) || at.host[0] == '\0' || at.port == 0) {
+        return ADDRESS_MALFORMED;
+    }
+    for (const char *c = at.host; *c != '\0'; c++) {
+        if ((unsigned char)*c <= ' ' || strchr("[]@/,", *c) != NULL) {
+            return ADDRESS_MALFORMED;
+        }
+    }
+    return strcmp(at.host, "0.0.0.0") == 0 || strcmp(at.host, "::") == 0
+               ? ADDRESS_WILDCARD
+               : ADDRESS_SPECIFIC;
+}
+
+bool address_equal(const char *a, const char *b)
+{
+    struct host_port first;
+    struct host_port second;
+    if (!parse_canonical(bytes_str(a), &first) ||
+        !parse_canonical(bytes_str(b), &second)) {
+        return strcmp(a, b) == 0;
+    }
+    return first.port == second.port &&
+           strcasecmp(first.host, second.host) == 0;
 }
