@@ -7,6 +7,11 @@
  * the readers of stored data may name that level or a lower one. */
 #define SERVING_LEVEL   9U
 #define SERVING_RELEASE "0.9.0"
+/* The remedy for a rolling upgrade from a lower level. */
+#define SERVING_ADVICE                                                         \
+    "stop all nodes and start them with this version, or "                     \
+    "install " SERVING_RELEASE " on all nodes first, without "                 \
+    "cluster_feature_level"
 
 /* ---- level 2: version 0.2.0 */
 

@@ -268,6 +268,8 @@ struct cluster_status {
     bool halted; /* this node does not serve because of that, or of a fork */
     /* A linked node that has applied entries which this one lacks, or 0. */
     uint64_t ahead_node;
+    /* A linked node whose older version keeps this one from serving, or 0. */
+    uint64_t older_node;
     /* Random, and new after a restore, recovery or salvage. 0 until feature
      * level 4 is applied. */
     uint64_t identity;

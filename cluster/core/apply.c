@@ -96,10 +96,9 @@ static void apply_level(struct core *c, const struct entry *e,
                         struct cluster_entry *at)
 {
     if (e->number > c->opt.level) {
-        fatal_exit("cluster",
-                   "the cluster uses feature level %llu, but this version "
-                   "supports only %u: install the newer version",
-                   (unsigned long long)e->number, c->opt.level);
+        char text[SERVING_TEXT_SIZE];
+        serving_describe_excess(&c->opt, e->number, text);
+        fatal_exit("cluster", "%s", text);
     }
     if (e->number > c->roster.level) {
         c->roster.level = (uint32_t)e->number;

@@ -225,10 +225,7 @@ int core_create(struct core **out, const struct core_options *opt,
         return ERR_CORRUPT;
     }
     if (at.roster.level > opt->level) {
-        (void)snprintf(error, 256,
-                       "the cluster uses feature level %u, but this version "
-                       "supports only %u: install the newer version again",
-                       at.roster.level, opt->level);
+        serving_describe_excess(opt, at.roster.level, error);
         return ERR_VERSION;
     }
     struct core *c = core_blank(opt);
@@ -373,6 +370,7 @@ bool core_apply(struct core *c, unsigned max)
     for (unsigned i = 0; i < max && can_apply(c); i++) {
         core_apply_one(c);
     }
+    serving_settle(c);
     if (c->identity.changed) {
         core_meet_again(c);
     }
@@ -481,6 +479,7 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         break;
     case CORE_FRAME_RAFT:
         if ((c->met & CLUSTER_NODE_BIT(node)) != 0 &&
+            serving_admits_message(c, node, body) &&
             identity_admits_message(c, body)) {
             monitor_receive_raft(c, node, body);
             core_change_settle(c);

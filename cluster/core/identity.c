@@ -294,6 +294,8 @@ void identity_status(const struct core *c, struct cluster_status *out)
     out->successor = core_successor(c);
     out->halted = identity_halts(c);
     out->ahead_node = peer_beyond_own_log(c);
+    uint64_t older = c->serving.barred & ~out->foreign;
+    out->older_node = older != 0 ? (uint64_t)__builtin_ctzll(older) : 0;
     CLUSTER_FOREACH_NODE (id, c->linked & ~out->foreign) {
         out->data_faults[id] = c->identity.peers[id].fault;
     }

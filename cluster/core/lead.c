@@ -356,7 +356,8 @@ static void tick_outdated(struct core *c)
         if ((outdated & ~c->outdated & bit) != 0) {
             log_warning("cluster",
                         "node %llu supports only feature level %u, but the "
-                        "cluster uses level %u: upgrade that node",
+                        "cluster uses level %u: upgrade that node, or remove "
+                        "its cluster_feature_level",
                         (unsigned long long)id, n->level, c->roster.level);
         }
     }

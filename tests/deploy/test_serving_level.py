@@ -76,6 +76,9 @@ class OldPeerTest(ClusterChecks):
     def assert_refuses(self, node):
         harness.wait_until(lambda: node.log_count(ADVICE), PATIENCE_S, "the advice")
         self.assertFalse(node.api("/api/v5/cluster")[1]["lease"])
+        self.assertTrue(node.log_count(f"the cluster has feature level {OLD_LEVEL - 1}"))
+        harness.wait_until(lambda: ADVICE in str(node.api("/api/v5/alarms?activated=true")[1]),
+                           PATIENCE_S, "the alarm")
 
     def assert_nothing_is_lost(self, node):
         for each in self.cluster.nodes:
@@ -125,6 +128,18 @@ class OldPeerTest(ClusterChecks):
         releases.upgrade(*nodes)
         self.assert_nothing_is_lost(first)
 
+    def test_a_node_serves_once_the_previous_release_has_raised_the_level(self):
+        first, second, third = self.start_cluster()
+        self.restart(first)
+        self.assert_refuses(first)
+        for node in (second, third):
+            self.restart(node, OLD)
+            self.send(node)
+        self.send(first)
+        self.assertEqual(level(first), OLD_LEVEL)
+        releases.upgrade(second, third)
+        self.assert_nothing_is_lost(first)
+
     def test_an_empty_node_does_not_serve_such_data(self):
         first, second, third = self.start_cluster()
         self.restart(first, is_empty=True)
@@ -143,6 +158,19 @@ class OldPeerTest(ClusterChecks):
         self.assertIn("remove this line", refusal.stderr)
         self.restart(node)
         self.assert_nothing_is_lost(node)
+
+
+class HeldLevelTest(unittest.TestCase):
+    def test_a_line_below_the_stored_level_is_named(self):
+        with harness.Cluster(1) as cluster:
+            node, = cluster.nodes
+            wait_for_level([node], NEW_LEVEL)
+            self.assertEqual(node.terminate(PATIENCE_S), 0)
+            with open(node.config, "a") as config:
+                config.write(f"\ncluster_feature_level {OLD_LEVEL}\n")
+            node.start()
+            self.assertEqual(node.wait_ended(PATIENCE_S), 1)
+            self.assertTrue(node.log_count(f"limits this node to {OLD_LEVEL}: remove that line"))
 
 
 if __name__ == "__main__":

@@ -118,19 +118,38 @@ static void restart_upgraded(uint64_t id)
     nodes[id].core->opt.level = 3;
     nodes[id].core->opt.serving_level = 2;
     set_links(id, false);
-    run(3 * LEASE);
+    run(3 * (uint64_t)LEASE);
     set_links(id, true);
     run(5000);
 }
 
-Test(level, a_node_below_its_serving_level_refuses_older_peers)
+Test(level, a_minority_below_its_serving_level_follows_until_the_level_rises)
 {
     start_at_level_1();
     restart_upgraded(1);
-    cr_assert_eq(nodes[1].core->met, 0);
     cr_assert_eq(core_lease_until(nodes[1].core), 0);
     cr_assert_neq(core_lease_until(nodes[2].core), 0);
     cr_assert_eq(nodes[2].level, 1);
+    nodes[2].core->opt.level = nodes[3].core->opt.level = 2;
+    run(5000);
+    assert_served_at_level_2(1);
+    cluster_end();
+}
+
+Test(level, older_peers_do_not_elect_a_node_below_its_serving_level)
+{
+    start_at_level_1();
+    restart_upgraded(1);
+    for (int round = 0; round < 10; round++) {
+        uint64_t leader = leader_id();
+        set_links(leader, false);
+        for (int step = 0; step < 500; step++) {
+            run(10);
+            cr_assert_not(core_is_leader(nodes[1].core));
+        }
+        set_links(leader, true);
+        run(5000);
+    }
     cluster_end();
 }
 

@@ -5,6 +5,7 @@
 #include "admin/http/monitoring/checks/node_health.h"
 #include "base/clock.h"
 #include "base/units.h"
+#include "cluster/common/levels.h"
 
 #include <stdlib.h>
 
@@ -57,6 +58,13 @@ static void check_quorum(struct http *h, struct findings *out)
             "founded only when all listed nodes are running and empty",
             __builtin_ctzll(s->founders_missing));
         finding_advise(f, "start that node");
+    } else if (!s->lease && s->older_node != 0) {
+        struct finding *f = findings_add(
+            out, ALARM_NO_QUORUM, NO_SUBJECT,
+            "this node acknowledges no messages, because node %llu runs an "
+            "older version and the cluster is below feature level %u",
+            (unsigned long long)s->older_node, SERVING_LEVEL);
+        finding_advise(f, SERVING_ADVICE);
     } else if (!s->lease && s->removed) {
         struct finding *f = findings_add(
             out, ALARM_NO_QUORUM, NO_SUBJECT,
