@@ -12,6 +12,7 @@ import mqtt
 from harness import Cluster, free_ports, wait_until
 from testlib.calls import Caller, make_key
 from testlib.control_case import PATIENCE_S
+from testlib.http_service import Service
 from testlib.step_case import (MALFORMED, NOT_AUTHORIZED, RETRY_LATER, StepCase, pairs, step,
                                user_properties)
 
@@ -196,6 +197,21 @@ class ConfiguredTest(AnswerCase):
         step(client, "jobs", dedup_id="a", job_result_topic="open")
         self.assertEqual(user_properties(client.message())["job-result-topic"], "team/open")
         wait_until(lambda: self.value("team/open") == b"null", PATIENCE_S, "the answer")
+
+    def test_a_backend_decides_on_both_topics(self):
+        backend = self.enterContext(Service(lambda asked: 403 if b"secret" in asked.body else 200))
+        self.start("plugin http", f"plugin_opt_acl_url {backend.url}/acl",
+                   "plugin_opt_response_mode status", "plugin_opt_acl_cache 0")
+        for topic in "jobs", "$delayed/1h/jobs":
+            self.assertLess(self.enqueue(topic=topic).reason, 0x80)
+            self.assert_refused(self.enqueue("b", topic, job_result_topic="secret"), NOT_AUTHORIZED,
+                                "job-result-topic")
+
+    def test_a_delayed_job_that_expires_answers(self):
+        self.start("delayed_expiry publish")
+        self.connect().publish("$delayed/2s/jobs", "x", 1, properties=b"\x02\0\0\0\1" + pairs(
+            dedup_id="a", job_result_topic=self.result))
+        self.assertEqual(self.failure(), ("expired", ""))
 
     def test_the_error_and_the_alarm_name_the_limit_of_retained_messages(self):
         self.start("max_retained_messages 1")

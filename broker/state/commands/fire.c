@@ -15,6 +15,7 @@
 #include "broker/state/commands/step.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
+#include "broker/state/model/job_ends.h"
 #include "broker/state/routing/holds.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
@@ -543,7 +544,9 @@ static void keep_denied(struct machine *m, const struct delayed_view *v)
 static void drop_due(struct machine *m, const struct delayed_view *v,
                      bool expired)
 {
-    struct bytes reason = bytes_str(expired ? "expired" : "denied");
+    const char *why = expired ? "expired" : "denied";
+    struct bytes reason = bytes_str(why);
+    job_ends_note_stored_failure(m, NULL, &v->message, why, (struct bytes){0});
     history_note_timer(
         m, v,
         (struct history_record){.outcome = HISTORY_DROPPED, .reason = reason});
