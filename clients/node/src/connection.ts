@@ -204,6 +204,11 @@ export class Connection {
     });
   }
 
+  /** Whether one more request fits the node's Receive Maximum. */
+  get hasRoom(): boolean {
+    return this.#unsent.size + this.#sent.size < this.#window;
+  }
+
   send(request: Request): void {
     if (request.bytes > this.#maxPacketSize) {
       const reasonString = `it exceeds max_packet_size (${this.#maxPacketSize} bytes)`;

@@ -38,8 +38,6 @@ interface Call {
 }
 
 const CALLS_MAX = 50_000;
-/** Unanswered ones. The others take less memory until they are encoded. */
-const REQUESTS_MAX = 1024;
 const STALL_CHECK_MS = 10_000; // a node without a quorum answers pings, but no SUBSCRIBE
 const CLOSE_MAX_MS = 500;
 const CLOSED = 'the client is closed';
@@ -181,8 +179,9 @@ export class Results {
     this.#sendUnsent(connection);
   }
 
+  /** A request takes less memory here than in the connection. */
   #sendUnsent(connection: Connection): void {
-    while (this.#unsentAt < this.#unsent.length && this.#sent - this.#answered < REQUESTS_MAX) {
+    while (this.#unsentAt < this.#unsent.length && connection.hasRoom) {
       const request = this.#unsent[this.#unsentAt++];
       if (typeof request === 'string' || request.timer) this.#request(connection, request);
     }

@@ -249,13 +249,17 @@ class Connection:
             raise self.error
         self._loop.call_later(PING_INTERVAL_S, self._ping)
 
+    def has_room(self) -> bool:
+        """Whether one more request fits the node's Receive Maximum."""
+        return len(self._sent) < self._window and not self._unsent
+
     def send(self, request: Request) -> None:
         if request.size > self._max_size:
             reason = f"it exceeds max_packet_size ({self._max_size} bytes)"
             request.answered(Answer(TOO_LARGE, reason, {}))
         elif request.message.keep_s and not self._can_retain:
             request.answered(Answer(RETAIN_UNAVAILABLE, "keep needs retain_available", {}))
-        elif len(self._sent) < self._window and not self._unsent:
+        elif self.has_room():
             self._encode(self._encode_request, request)
         else:
             self._unsent[request] = None

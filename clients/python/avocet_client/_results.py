@@ -19,7 +19,6 @@ from ._values import BROKER_PROPERTIES, Decoder
 from .errors import AvocetError, JobFailedError, RefusedError, UnavailableError
 
 CALLS_MAX = 50_000
-REQUESTS_MAX = 1024  # unanswered ones; the others take less memory until they are encoded
 STALL_CHECK_S = 10  # a node without a quorum answers pings, but no SUBSCRIBE
 CLOSE_MAX_S = 0.5
 UNSUPPORTED = 0x83
@@ -193,7 +192,8 @@ class Results:
             self._send_unsent(connection)
 
     def _send_unsent(self, connection: Connection) -> None:
-        while self._unsent and self._sent - self._answered < REQUESTS_MAX:
+        """A request takes less memory here than in the connection."""
+        while self._unsent and connection.has_room():
             request = self._unsent.popleft()
             if isinstance(request, str):
                 kind, message = UNSUBSCRIBE, Message(request, b"", {})
