@@ -15,6 +15,7 @@ async function main() {
   const avocet = await connect(urls);
   await avocet.enqueueMany(jobs());
   const starts = Array.from({length: keys}, () => []);
+  const cpuBefore = process.cpuUsage();
   let done = 0;
   for (let slots = 0; slots < keys; slots += SLOTS) {
     await avocet.work("labels", async job => {
@@ -24,11 +25,13 @@ async function main() {
     }, {concurrency: SLOTS});
   }
   while (done < keys * jobsPerKey) await sleep(100);
+  const {user, system} = process.cpuUsage(cpuBefore), cpuUs = user + system;
   await avocet.close();
   const rates = starts.map(times => 1000 * (times.length - 1) / (times.at(-1) - times[0]))
     .sort((a, b) => a - b).map(rate => rate.toFixed(2));
   console.log(`jobs a second for each of ${keys} keys: ` +
     `least ${rates[0]}, median ${rates[keys >> 1]}, most ${rates.at(-1)}`);
+  console.log(`CPU time of the consumers: ${Math.round(cpuUs / done)} µs a job`);
 }
 
 main();
