@@ -8,6 +8,7 @@
 #define CLUSTER_CLUSTER_H
 
 #include "cluster/common/types.h"
+#include "cluster/disk_budget.h"
 #include "cluster/net/hello_dialer.h"
 #include "storage/table.h"
 
@@ -116,10 +117,11 @@ void cluster_set_busy(struct cluster *c, bool busy);
 /* True on the leader while a live node that the cluster waits for is busy or
  * behind. Work that can be postponed then waits, before publishers have to. */
 bool cluster_any_busy(const struct cluster *c);
-/* For the leader. Cheap. */
-struct cluster_shortage cluster_shortage(const struct cluster *c);
-/* A checkpoint waits for disk space. Cheap: call it in every turn. */
-void cluster_set_state_full(struct cluster *c, bool full);
+/* The budget of the whole cluster, as far as this node knows it. Cheap. */
+struct disk_budget cluster_disk_budget(const struct cluster *c);
+/* The worst-case growth in bytes of the rows that no checkpoint has written,
+ * and whether one waits for disk space. Cheap: call it in every turn. */
+void cluster_set_unwritten(struct cluster *c, uint64_t growth, bool full);
 /* The pages that backlogs occupy on this node, in percent of their estimate; 0:
  * too few to tell. The leader learns the highest from cluster_stores(). */
 void cluster_set_page_percent(struct cluster *c, uint16_t percent);

@@ -151,6 +151,7 @@ void cluster_pressure_status(const struct cluster *c,
         .available = p->verdict.room,
         .pinned = u->pinned,
         .reserve = p->verdict.reserve,
+        .budget = p->verdict.budget,
         .usable = p->usable.bytes,
         .low = p->verdict.low,
     };
@@ -171,13 +172,14 @@ bool cluster_any_busy(const struct cluster *c)
     return pressure_any_busy(c->core);
 }
 
-struct cluster_shortage cluster_shortage(const struct cluster *c)
+struct disk_budget cluster_disk_budget(const struct cluster *c)
 {
-    return pressure_shortage(c->core);
+    return pressure_disk_budget(c->core, c->pressure.usage.state.used);
 }
 
-void cluster_set_state_full(struct cluster *c, bool full)
+void cluster_set_unwritten(struct cluster *c, uint64_t growth, bool full)
 {
+    c->pressure.usage.growth = growth;
     c->pressure.state_full = full;
 }
 

@@ -35,7 +35,7 @@ static void report(struct core *core, const struct space_verdict *disk,
         .busy = sample->busy || core_checkpoint_is_slow(core),
         .behind = sample->behind || disk->wait || core_checkpoint_lags(core),
         .disk_low = disk->low || sample->state_full || sample->log_full,
-        .disk_scarce = disk->scarce,
+        .disk_budget = disk_budget_round(disk->budget),
         .memory_low = sample->memory_low,
         .memory_high = uses_memory(sample, RESOURCE_MEMORY_HIGH_PERCENT),
         .memory_full = uses_memory(sample, RESOURCE_MEMORY_FULL_PERCENT) &&
@@ -80,10 +80,9 @@ bool pressure_any_busy(const struct core *core)
     return core_role(core) == CLUSTER_LEADER && (s->busy | s->behind) != 0;
 }
 
-struct cluster_shortage pressure_shortage(const struct core *core)
+struct disk_budget pressure_disk_budget(const struct core *core, uint64_t data)
 {
     const struct resource_summary *s = core_resources(core);
-    return (struct cluster_shortage){.reserve =
-                                         space_reserve(s->storage_capacity),
-                                     .is_scarce = s->disk_scarce != 0};
+    return disk_budget_of(s->disk_budget, space_reserve(s->storage_capacity),
+                          data);
 }

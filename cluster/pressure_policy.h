@@ -9,6 +9,7 @@
 #define CLUSTER_PRESSURE_POLICY_H
 
 #include "cluster/core/core.h"
+#include "cluster/disk_budget.h"
 #include "cluster/space.h"
 
 /* What a node measures of itself, apart from its disk space. */
@@ -43,7 +44,7 @@ struct pressure_decision pressure_decide(struct core *core,
 
 /* See cluster_any_busy(). */
 bool pressure_any_busy(const struct core *core);
-/* See cluster_shortage(). */
-struct cluster_shortage pressure_shortage(const struct core *core);
+/* See cluster_disk_budget(). `data` is the size of this node's state. */
+struct disk_budget pressure_disk_budget(const struct core *core, uint64_t data);
 
 #endif

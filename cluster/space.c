@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/saturating.h"
+#include "cluster/disk_budget.h"
 #include "storage/env.h"
 #include "storage/journal_set.h"
 
@@ -22,15 +23,11 @@
 #define BALLAST_AMPLE  ((uint64_t)64 << 20)
 #define BALLAST_FACTOR 8u
 /* It returns to the file system in so many steps of the reserve. */
-#define BALLAST_STEPS 32U
+#define BALLAST_STEPS 16U
 
 /* A staged snapshot needs as much again; the rest is for the log. */
 #define BACKLOG_PERCENT   40u
 #define BACKLOG_BOUND_MIN ((uint64_t)1 << 20)
-
-/* A node with little data needs less than half of its reserve, and has less if
- * another program has filled its disk. */
-#define SCARCE_DATA_DIVISOR 4U
 
 #define GAUGE_NOISE_DIVISOR 32u
 
@@ -114,9 +111,11 @@ static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
         return 0;
     }
     if (u->state.disk_free < reserve / 2) {
+        uint64_t needed = u->contested ? 0 : u->pending + u->growth;
         return u->contested && !u->log_full
                    ? u->ballast
-                   : saturating_sub(u->ballast, reserve / BALLAST_STEPS);
+                   : saturating_sub(u->ballast,
+                                    reserve / BALLAST_STEPS + needed);
     }
     uint64_t size = emergency_bytes(u, reserve);
     return u->state.disk_free < reserve + size ? u->ballast
@@ -135,7 +134,7 @@ static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
     uint64_t size = emergency_bytes(u, v->reserve);
     uint64_t log = min_u64(size / 4, LOG_RESERVE_MAX);
     uint64_t state =
-        max_u64(size / 2, u->contested ? min_u64(2 * u->pending, size) : 0);
+        max_u64(size / 2, u->contested ? min_u64(u->growth, size) : 0);
     uint64_t missing =
         missing_headroom(&u->log, log) + missing_headroom(&u->state, state);
     bool fits = u->state.disk_free >= v->reserve / 2 + missing;
@@ -146,11 +145,34 @@ static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
 }
 
 /* A failed checkpoint gains nothing from the blocks that the log already has,
- * so consumers may use them up, except for what trimming the log needs. */
-static bool log_runs_alone(const struct space_usage *u)
+ * nor from any others if it has failed at storage_map_size. Returns their size.
+ */
+static uint64_t log_space_alone(const struct space_usage *u, uint64_t log_limit)
 {
-    uint64_t own = min_u64(u->log.allocated, u->map_size);
-    return u->state_full && saturating_sub(own, u->log.used) > JOURNAL_BYTES;
+    return file_limit(&u->state, u, 0) >= u->map_size
+               ? log_limit
+               : min_u64(u->log.allocated, u->map_size);
+}
+
+/* The log may use those up, except for what trimming it needs. */
+static bool log_runs_alone(const struct space_usage *u, uint64_t space)
+{
+    return u->state_full && u->log.used + JOURNAL_BYTES < space;
+}
+
+/* Deliveries free space, so they go on unless a checkpoint is about to tell how
+ * much is left. If that has failed, they leave a part of the log to deletions.
+ */
+static uint64_t budget_of(const struct space_usage *u, uint64_t room,
+                          uint64_t log_space)
+{
+    if (u->state_full) {
+        return log_runs_alone(u, log_space / 3 * 2) ? DISK_BUDGET_TRICKLE
+                                                    : DISK_BUDGET_NONE;
+    }
+    return max_u64(saturating_sub(room, u->growth),
+                   u->growth <= DISK_BUDGET_TRICKLE ? DISK_BUDGET_TRICKLE
+                                                    : DISK_BUDGET_NONE);
 }
 
 /* Pinned pages are given up before they make the node refuse messages. A few
@@ -184,20 +206,20 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     uint64_t log_room = saturating_sub(log_limit, u->log.used);
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
     v.low = unpinned_room < threshold || log_limit < log_reserve;
-    v.scarce =
-        u->state_full ||
-        (v.low && unpinned_room < min_u64(v.reserve / 2,
-                                          u->state.used / SCARCE_DATA_DIVISOR));
+    uint64_t log_space = log_space_alone(u, log_limit);
+    v.budget = budget_of(u, v.room, log_space);
     v.log_budget = v.low ? 0 : saturating_sub(log_limit, v.reserve) / 4;
     v.log_crowded = saturating_sub(u->log.used, u->pending) > log_limit / 2;
 
     /* Pending entries may all become rows. Only a checkpoint tells. */
     uint64_t slack = saturating_sub(v.room, v.reserve) + v.reserve / 4;
     v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4 &&
-             !log_runs_alone(u);
-    v.checkpoint = u->pending > min_u64(slack / 2, log_room / 8);
+             !log_runs_alone(u, log_space);
+    uint64_t growth = max_u64(u->pending, u->growth);
+    v.checkpoint = u->pending > log_room / 8 || growth > slack / 2 ||
+                   growth > max_u64(v.room / 4, DISK_BUDGET_TRICKLE);
     v.wait = !v.low && v.checkpoint &&
-             (v.hold || u->pending > slack || log_room < log_reserve);
+             (v.hold || growth > slack || log_room < log_reserve);
     return v;
 }
 

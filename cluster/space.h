@@ -28,6 +28,7 @@ struct space_usage {
     uint64_t ballast; /* size of that file; it counts as free space */
     bool contested;   /* another program would take what the ballast frees */
     uint64_t pending; /* applied log entries that no checkpoint covers yet */
+    uint64_t growth;  /* what their rows may add to the state, at worst */
     uint64_t pinned; /* free pages that a backup or snapshot keeps from reuse */
     uint64_t own;    /* what this node's files take on the state's disk */
     bool receiving;  /* a snapshot is being staged beside the state */
@@ -39,13 +40,13 @@ struct space_verdict {
     uint64_t capacity;   /* the smaller of disk size and map size */
     uint64_t reserve;    /* part of the capacity */
     uint64_t room;       /* what the state can still take, reserve included */
+    uint64_t budget;     /* see cluster/disk_budget.h */
     uint64_t log_budget; /* old log entries that may be kept for other nodes */
     uint64_t ballast;    /* the size that the ballast file should have */
     uint64_t usable;     /* own files and free space, less the reserve; >= 1 */
     bool log_crowded;    /* those entries take the space that consumers need */
     bool unpin;          /* cancel the backup or snapshot that pins pages */
     bool low;            /* only the reserve is left: refuse new messages */
-    bool scarce;         /* too little of that is left for work that can wait */
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
     bool wait;           /* publishers wait for that checkpoint */
     bool hold; /* so does the log, or it would take the space for it */

@@ -95,6 +95,7 @@ static enum unit unit_of(const char *name)
         {"recv_oct", BYTES},
         {"payload_size", BYTES},
         {"disk_available", BYTES},
+        {"disk_budget", BYTES},
         {"send_oct", BYTES},
         {"uptime", MILLISECONDS},
         {"timespan", MILLISECONDS},

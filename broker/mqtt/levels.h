@@ -294,6 +294,9 @@
 #define SUSPECT_GROUPS_LEVEL 10U
 /* Deduplication keys last longer while there is room for them. */
 #define DEDUP_WINDOW_LEVEL 10U
+/* A backlog with its dead letters has a share of the disk, and no fixed size.
+ * At that share, only a queue refuses publishers. */
+#define DISK_SHARES_LEVEL 10U
 /* All nodes know the mesh's lag notices and probes. */
 #define MESH_LAG_LEVEL 10U
 /* A session records whether its user name was checked, and is then that user's.

@@ -159,7 +159,7 @@ static const struct word {
     {WORD(redeliver_qos2, WORD_BOOL, 2)},
     {WORD(keep_dead_letters, WORD_BOOL, 2)},
     {WORD(dead_letter_max_age_s, WORD_U32, 2), .keyword = SHARE_LETTER_AGE},
-    {WORD(dead_letter_max_bytes, WORD_U64, 2)},
+    {WORD(dead_letter_max_bytes, WORD_U64, 2), .keyword = SHARE_LETTER_BYTES},
     {WORD(on_max_age, WORD_NAME, 3), NAMES(max_age_actions)},
     {WORD(paused, WORD_BOOL, 3)},
     {WORD(prefetch, WORD_U32, 3), RANGE(0, SHARE_PREFETCH_MAX)},

@@ -35,6 +35,7 @@ enum share_keyword {
     SHARE_RETRY_MIN = 1U << 2,
     SHARE_DURABLE = 1U << 3,
     SHARE_LETTER_AGE = 1U << 5,
+    SHARE_LETTER_BYTES = 1U << 6,
     SHARE_ACK_TIMEOUT = 1U << 7,
 };
 

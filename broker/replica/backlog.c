@@ -10,7 +10,6 @@
 #include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
 #include "broker/state/backlog/backlog_plan.h"
-#include "broker/state/ground/groups/wait_reason.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/moves.h"
@@ -42,8 +41,9 @@
 #define DIRTY_LANES_MAX 8192u
 /* Bytes that rounds return per millisecond while a node is busy. */
 #define PACED_BYTES_PER_MS 2048u
-/* A node with a full disk begins a checkpoint this often. */
-#define MOVES_INTERVAL_MS 1000U
+/* A round takes at most this part of the disk budget, or else this size. */
+#define ROUND_BUDGET_DIVISOR 8U
+#define ROUND_BYTES_MIN      (DISK_BUDGET_TRICKLE / 2)
 
 /* The lanes' pages are measured again when they may have changed by this part
  * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
@@ -85,7 +85,6 @@ void replica_backlog_measure(struct replica *r)
         return; /* the last measurement stays in effect */
     }
     struct lanes_footprint footprint = lanes_measure(view);
-    replica_bounds_measure(r, view);
     tables_view_close(view);
     cluster_set_page_percent(r->cluster,
                              backlog_scale_of(r->machine, footprint));
@@ -187,6 +186,33 @@ static void pace_repack(const struct replica *r)
                           runs ? page_space(r) / ROWS_PAGE_BYTES : 0);
 }
 
+/* The unwritten rows count a second time, because LMDB reuses the pages that
+ * they replace only two checkpoints later. All jobs in memory may yet become
+ * dead letters, so their space is set aside. */
+static void limit_moves(struct replica *r)
+{
+    const struct disk_budget budget = cluster_disk_budget(r->cluster);
+    uint64_t growth = checkpoint_full(r->checkpoint)
+                          ? 0
+                          : rows_growth_bytes(machine_rows(r->machine));
+    bool awaits_checkpoint =
+        growth > max_u64(budget.bytes, DISK_BUDGET_TRICKLE);
+    if (awaits_checkpoint) {
+        checkpoint_ask(r->checkpoint);
+    }
+    bool failures_wait = disk_budget_spare(budget, DISK_DEAD_LETTER) <=
+                         backlog_memory_bytes(r->machine);
+    /* Each queue gets one round before its failures are known. */
+    uint64_t spare = failures_wait ? 0 : saturating_sub(budget.bytes, growth);
+    const struct moves limits = {
+        .round_bytes = max_u64(spare / ROUND_BUDGET_DIVISOR, ROUND_BYTES_MIN),
+        .failures_wait = failures_wait,
+        .replays_wait = disk_budget_spare(budget, DISK_REPLAY) == 0,
+        .deliveries_wait =
+            awaits_checkpoint || disk_budget_spare(budget, DISK_DELIVERY) == 0};
+    moves_limit(r->machine, limits);
+}
+
 void replica_backlog_step(struct replica *r)
 {
     uint64_t now_ms = clock_boot_ms();
@@ -194,8 +220,7 @@ void replica_backlog_step(struct replica *r)
         checkpoint_ask(r->checkpoint);
     }
     pace_repack(r);
-    groups_set_disks_full(machine_groups(r->machine),
-                          cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK);
+    limit_moves(r); /* a follower shows the wait reason too */
     ask_measure(r);
     replica_bounds_step(r);
     replica_history_step(r, now_ms);
@@ -284,37 +309,6 @@ static bool is_paced(struct replica *r, uint64_t now_ms)
 {
     return now_ms < r->refill_due_ms && cluster_any_busy(r->cluster) &&
            cluster_refusal(r->cluster) == CLUSTER_ACCEPTS;
-}
-
-/* The leader does not know the free space of the other nodes. It estimates that
- * from what they can use, and from its own copy of the state. */
-static uint64_t follower_space(const struct replica *r,
-                               struct cluster_shortage shortage)
-{
-    uint64_t usable = cluster_stores(r->cluster)->usable_min;
-    if (shortage.reserve == 0 || usable == 0) {
-        return UINT64_MAX;
-    }
-    if (cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK) {
-        return shortage.is_scarce ? shortage.reserve / 2 : shortage.reserve;
-    }
-    return shortage.reserve + saturating_sub(usable, r->bounds.state_pages);
-}
-
-/* Intervals go by the time, because other nodes' checkpoints are unknown. */
-static void limit_moves(struct replica *r)
-{
-    const struct cluster_shortage shortage = cluster_shortage(r->cluster);
-    uint64_t bytes = max_u64(
-        PAGES_SPACE_MIN, min_u64(page_space(r), follower_space(r, shortage) /
-                                                    PAGES_SPACE_DIVISOR));
-    bool holds = shortage.is_scarce || checkpoint_full(r->checkpoint);
-    moves_hold_letters(r->machine, holds ? bytes : UINT64_MAX);
-    uint64_t now_ms = clock_boot_ms();
-    if (now_ms >= r->moves_due_ms) {
-        r->moves_due_ms = now_ms + MOVES_INTERVAL_MS;
-        moves_allow(r->machine, bytes);
-    }
 }
 
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)

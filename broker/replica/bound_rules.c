@@ -10,7 +10,8 @@
 #define MIB (UINT64_C(1) << 20)
 
 /* The heads get this share of the memory. They are stored too, so a small disk
- * limits them to a part of its bound. */
+ * limits them to a part of its bound. As dead letters they can take as much
+ * again, which must fit into the reserve. */
 #define HEADS_MEMORY_PERCENT 25U
 #define HEADS_DISK_DIVISOR   8U
 #define HEADS_DISK_MIN       (8 * MIB)
@@ -75,10 +76,12 @@ static uint64_t fit_disk(uint64_t disk, uint64_t newcomers,
 
 /* ---- the memory */
 
-static uint64_t heads_bound(uint64_t memory, uint64_t disk)
+static uint64_t heads_bound(const struct bound_facts *f, uint64_t disk)
 {
-    uint64_t by_memory = memory / 100 * HEADS_MEMORY_PERCENT;
-    uint64_t by_disk = max_u64(disk / HEADS_DISK_DIVISOR, HEADS_DISK_MIN);
+    uint64_t by_memory = f->least_memory / 100 * HEADS_MEMORY_PERCENT;
+    uint64_t by_disk =
+        max_u64(disk / HEADS_DISK_DIVISOR,
+                min_u64(HEADS_DISK_MIN, space_reserve(f->least_storage) / 2));
     return rounded(
         min_u64(min_u64(by_memory, by_disk), BACKLOG_MEMORY_DEFAULT));
 }
@@ -150,7 +153,7 @@ struct bounds bounds_next(const struct bounds *old, const struct bound_facts *f)
     }
     uint64_t names = next_names(old, disk, f);
     return (struct bounds){.disk = disk,
-                           .heads = heads_bound(f->least_memory, disk),
+                           .heads = heads_bound(f, disk),
                            .names = names,
                            .names_disk = names_disk_bound(names, disk),
                            .keys = names_bound(f->least_memory, disk),

@@ -20,21 +20,6 @@
 #define FITTED_SETTING  "queue_disk_voters"
 #define SCALE_SETTING   "queue_disk_scale"
 
-static uint64_t backlog_bytes(struct replica *r)
-{
-    struct backlog_status status;
-    backlog_status(r->machine, &status);
-    return status.disk_bytes + status.memory_bytes;
-}
-
-/* Are the disks full, although the backlogs may be far from their bound? */
-static bool is_full_below_bound(struct replica *r)
-{
-    uint64_t usable = cluster_stores(r->cluster)->usable_min;
-    return cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK && usable != 0 &&
-           backlog_disk_max(r->machine) > usable / 2;
-}
-
 /* A node with a replaced disk departs too: it catches up as a standby. */
 void replica_bounds_step(struct replica *r)
 {
@@ -43,36 +28,11 @@ void replica_bounds_step(struct replica *r)
     b->departed = voters != 0 ? b->departed | (b->voters & ~voters) : 0;
     b->voters = voters;
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
-    b->is_full &= refusal == CLUSTER_REFUSES_DISK;
     if (!replica_leads(r)) {
         letter_threshold_restart(r->machine);
     } else if (refusal != CLUSTER_ACCEPTS) {
         letter_threshold_spare(r->machine, UINT64_MAX);
     }
-}
-
-void replica_bounds_measure(struct replica *r, const struct tables_view *view)
-{
-    r->bounds.state_pages = 0;
-    for (unsigned table = 0; table < ROW_TABLES; table++) {
-        r->bounds.state_pages += tables_view_bytes(view, (uint8_t)table);
-    }
-}
-
-bool replica_bounds_hold_timeouts(struct replica *r)
-{
-    struct replica_bounds *b = &r->bounds;
-    if (cluster_refusal(r->cluster) != CLUSTER_REFUSES_DISK) {
-        return false;
-    }
-    if (!b->is_full) {
-        struct cluster_status status;
-        cluster_status(r->cluster, &status);
-        b->is_full = true;
-        b->backlogs_max =
-            backlog_bytes(r) + shortage_timeout_allowance(status.disk.reserve);
-    }
-    return is_full_below_bound(r) && backlog_bytes(r) > b->backlogs_max;
 }
 
 static bool deletes(const void *machine, uint64_t disk)
@@ -169,7 +129,7 @@ static void propose(struct replica *r, const struct bounds *next)
 /* A new leader keeps the stored value until a majority has reported. */
 static void propose_fullness(struct replica *r)
 {
-    bool is_full = is_full_below_bound(r);
+    bool is_full = cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK;
     if (cluster_stores(r->cluster)->usable_min != 0 &&
         is_full != backlog_disks_are_full(r->machine)) {
         struct changes c = {.machine = r->machine};

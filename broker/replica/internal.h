@@ -129,7 +129,7 @@ struct replica {
     unsigned listings;
     uint32_t indexed_lane; /* of a read for the history's index; 0: none */
     uint64_t index_due_ms; /* boot time of the next check of the index */
-    uint64_t moves_due_ms; /* boot time of the next moves_allow() */
+    uint64_t names_wait_ms; /* see replica_holds_named_timeouts() */
     uint64_t refill_due_ms; /* cluster time of the next round, if it is paced */
     struct replica_bounds bounds;
     uint64_t measured_disk_bytes; /* see replica_backlog_step() */

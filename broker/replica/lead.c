@@ -7,6 +7,7 @@
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/pressure.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/history.h"
 #include "broker/state/stalls/stalls.h"
@@ -237,13 +238,15 @@ static void fire(struct replica *r, uint64_t now, struct machine_judge *judge,
                  struct buf *out)
 {
     if (*cluster_paused(r->cluster) || now < resume_ms(r, COMMAND_FIRE) ||
-        replica_bounds_hold_timeouts(r)) {
+        replica_holds_timeouts(r)) {
         return;
     }
+    machine_hold_named_timeouts(r->machine, replica_holds_named_timeouts(r));
     if (r->fires_in_flight == 0) {
         (void)machine_propose_fire(r->machine, now, REPLICA_FIRE_MAX, judge,
                                    out);
-    } else if (!r->alone) {
+    } else if (!r->alone &&
+               cluster_refusal(r->cluster) != CLUSTER_REFUSES_DISK) {
         (void)machine_propose_next_fire(r->machine, now, r->fires_in_flight,
                                         judge, out);
     }
@@ -289,9 +292,12 @@ static uint64_t due_of(const struct replica *r, enum command_type type,
 static void arm_timer(struct replica *r, uint64_t now_ms)
 {
     uint64_t fires =
-        replica_bounds_hold_timeouts(r)
+        replica_holds_timeouts(r)
             ? UINT64_MAX
             : due_of(r, COMMAND_FIRE, machine_next_fire(r->machine));
+    if (fires <= now_ms && replica_holds_named_timeouts(r)) {
+        fires = now_ms + MACHINE_HOLD_REVIEW_MS;
+    }
     uint64_t expires =
         due_of(r, COMMAND_EXPIRE, machine_next_expire(r->machine));
     uint64_t due_ms = fires < expires ? fires : expires;

@@ -11,6 +11,8 @@
 #include "broker/state/model/clock.h"
 #include "broker/state/timeouts/repeats.h"
 
+#define PAYMENT_GRACE_MS 60000U
+
 /* NULL if none is pending. */
 static struct replica_proposal *newest_proposal(struct replica_proposals *all)
 {
@@ -23,11 +25,30 @@ static struct replica_proposal *newest_proposal(struct replica_proposals *all)
     return container_of(all->flying.prev, struct replica_proposal, link);
 }
 
+static bool has_budget(const struct replica *r, enum disk_class kind)
+{
+    return disk_budget_spare(cluster_disk_budget(r->cluster), kind) > 0;
+}
+
+bool replica_holds_timeouts(const struct replica *r)
+{
+    return !has_budget(r, DISK_TIMEOUT);
+}
+
+bool replica_holds_named_timeouts(const struct replica *r)
+{
+    return r->names_wait_ms != 0 && replica_now_ms(r) < r->names_wait_ms;
+}
+
 void replica_shortage_step(struct replica *r)
 {
     if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
         r->shortage = (struct shortage_ledger){0};
         return;
+    }
+    if (cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK &&
+        (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT))) {
+        r->names_wait_ms = replica_now_ms(r) + PAYMENT_GRACE_MS;
     }
     struct replica_proposal *newest = newest_proposal(&r->proposals);
     if (newest != NULL) {
@@ -38,8 +59,7 @@ void replica_shortage_step(struct replica *r)
 
 void replica_shortage_applied(struct replica *r, struct bytes batch)
 {
-    if (!r->shortage.results[SHORTAGE_DISK].is_open &&
-        !r->shortage.results[SHORTAGE_MEMORY].is_open) {
+    if (!r->shortage.results.is_open) {
         return;
     }
     struct reader reader = reader_of(batch);
@@ -75,14 +95,13 @@ static struct shortage_facts gather_facts(const struct replica *r)
     cluster_status(r->cluster, &status);
     bool is_tight = budget_is_tight();
     return (struct shortage_facts){
-        .lacks = {[SHORTAGE_DISK] = status.full,
-                  [SHORTAGE_MEMORY] = !status.full || is_tight},
-        .stored = {[SHORTAGE_DISK] = space_stored_bytes(r->machine),
-                   [SHORTAGE_MEMORY] = space_resident_bytes(r->machine)},
-        .is_local = status.full ? status.disk.low : is_tight,
+        .lacks_disk = status.full,
+        .lacks_memory = !status.full || is_tight,
         .nodes = max_u64(status.member_count, 1),
-        .disk_available = status.disk.available,
-        .disk_reserve = status.disk.reserve,
+        .disk = cluster_disk_budget(r->cluster),
+        .stored = space_stored_bytes(r->machine),
+        .resident = space_resident_bytes(r->machine),
+        .is_local = is_tight,
         .memory_used = budget_used(),
         .memory_limit = budget_limit(),
         .unapplied = unapplied_bytes(r)};
@@ -179,12 +198,6 @@ static bool creates_session(const struct replica *r,
            !(machine_session_get(r->machine, open->client_id, &s) && s.durable);
 }
 
-static bool has_room_for_session(const struct replica *r)
-{
-    const struct shortage_facts facts = gather_facts(r);
-    return shortage_admits_session(&facts);
-}
-
 bool replica_refuses_open(const struct replica *r,
                           const struct command_open *open)
 {
@@ -194,7 +207,8 @@ bool replica_refuses_open(const struct replica *r,
     }
     bool lacks_disk = refusal == CLUSTER_REFUSES_DISK;
     bool refuses = (lacks_disk && cluster_full(r->cluster)) ||
-                   (creates_session(r, open) && !has_room_for_session(r));
+                   (creates_session(r, open) &&
+                    !(lacks_disk && has_budget(r, DISK_PAYMENT)));
     if (refuses) {
         counter_add(lacks_disk ? COUNTER_CLIENT_REFUSED_LIMIT
                                : COUNTER_CLIENT_REFUSED_MEMORY,

@@ -14,6 +14,12 @@ void replica_shortage_step(struct replica *r);
 /* Call with the commands of each entry that has been applied. */
 void replica_shortage_applied(struct replica *r, struct bytes batch);
 
+/* Is the disk budget too low for any delayed message to fire? */
+bool replica_holds_timeouts(const struct replica *r);
+/* Have full disks refused payments within the last minute? A time-out that
+ * fired now could close an order whose payment is about to be repeated. */
+bool replica_holds_named_timeouts(const struct replica *r);
+
 /* Ask this first. True if the message is a duplicate that is to be acknowledged
  * without the log, and counts it. At QoS 2 its packet id is not stored, because
  * the key catches a repeat. */

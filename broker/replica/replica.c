@@ -410,7 +410,10 @@ static void retry_checkpoint(struct replica *r)
 static void pressure_step(struct replica *r)
 {
     retry_checkpoint(r);
-    cluster_set_state_full(r->cluster, checkpoint_full(r->checkpoint));
+    cluster_set_unwritten(
+        r->cluster,
+        r->installing ? 0 : rows_growth_bytes(machine_rows(r->machine)),
+        checkpoint_full(r->checkpoint));
     unsigned load = r->installing ? 0 : replica_backlog_load(r);
     cluster_set_busy(r->cluster, load >= REPLICA_LOAD_BUSY);
     cluster_set_behind(r->cluster, load >= REPLICA_LOAD_BEHIND);

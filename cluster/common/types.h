@@ -176,6 +176,7 @@ struct cluster_disk {
     uint64_t available; /* what the state can still take, reserve included */
     uint64_t pinned;    /* free pages that a backup or snapshot still reads */
     uint64_t reserve;
+    uint64_t budget; /* see cluster/disk_budget.h */
     uint64_t usable; /* own files and free space, less the reserve */
     bool low; /* only the reserve is left */
 };
@@ -186,7 +187,6 @@ struct cluster_stores {
     /* Bytes beyond the reserve. The current reports prove that a majority of
      * the voters can use at least so many (0: unknown). */
     uint64_t usable_min;
-    uint64_t usable_least; /* of all nodes with a current report */
     uint64_t voters;
     uint64_t reporting; /* the voters that have a current report */
     /* The voters' highest ratio of backlog pages to their estimate; 0: unknown.
@@ -285,13 +285,5 @@ struct cluster_status {
 #define CLUSTER_CONFLICT_TEXT_SIZE 640u
 void cluster_describe_conflict(const struct cluster_status *s, char *out,
                                size_t size);
-
-/* What the leader knows of the disks' reserves. */
-struct cluster_shortage {
-    uint64_t reserve; /* of the smallest voter, in bytes; 0: unknown */
-    /* A node that causes a refusal has used up half of its reserve, or cannot
-     * write its checkpoint. */
-    bool is_scarce;
-};
 
 #endif

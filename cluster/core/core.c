@@ -658,7 +658,7 @@ void core_report_resources(struct core *c, const struct resource_report *r)
 {
     struct resource_report *own = &c->reports[c->opt.id];
     bool urgent = r->behind != own->behind || r->disk_low != own->disk_low ||
-                  r->disk_scarce != own->disk_scarce ||
+                  r->disk_budget != own->disk_budget ||
                   r->memory_low != own->memory_low || r->busy != own->busy;
     bool resized = r->storage_capacity != own->storage_capacity ||
                    r->memory_capacity != own->memory_capacity;

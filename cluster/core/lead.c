@@ -312,8 +312,10 @@ static void tick_disk(struct core *c)
     uint64_t voters = consensus_voters(c->raft) & c->roster.live & c->met;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct resource_report *r = &c->reports[id];
-        if ((voters & CLUSTER_NODE_BIT(id)) != 0 && !r->disk_low &&
-            !r->behind && core_transfer(c, id) == 0) {
+        bool has_more =
+            !r->disk_low || r->disk_budget > c->reports[c->opt.id].disk_budget;
+        if ((voters & CLUSTER_NODE_BIT(id)) != 0 && has_more && !r->behind &&
+            core_transfer(c, id) == 0) {
             return;
         }
     }
@@ -443,6 +445,7 @@ void core_lead_summarize(struct core *c)
     monitor_lead_step(c);
     if (!c->ready ||
         (s->behind == before.behind && s->disk_low == before.disk_low &&
+         s->disk_budget == before.disk_budget &&
          s->memory_low == before.memory_low && health->omitted == omitted)) {
         return;
     }

@@ -35,6 +35,7 @@ void lease_ask_encode(const struct lease_ask *a, struct buf *out)
     buf_add_u8(out, a->wish);
     store_report_encode(&a->store, out);
     health_report_encode(&a->health, out);
+    buf_add_u64(out, a->resources.disk_budget);
 }
 
 int lease_ask_decode(struct lease_ask *a, struct reader *in)
@@ -54,6 +55,7 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->wish = reader_u8(in);
     store_report_decode(&a->store, in);
     health_report_decode(&a->health, in);
+    a->resources.disk_budget = reader_left(in) > 0 ? reader_u64(in) : 0;
     return in->failed ? ERR_CORRUPT : 0;
 }
 
@@ -73,6 +75,7 @@ void lease_answer_encode(const struct lease_answer *a, struct buf *out)
     resource_summary_encode(&a->resources, out);
     store_summary_encode(&a->stores, out);
     health_verdict_encode(&a->health, out);
+    buf_add_u64(out, a->resources.disk_budget);
 }
 
 int lease_answer_decode(struct lease_answer *a, struct reader *in)
@@ -91,6 +94,7 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in)
     resource_summary_decode(&a->resources, in);
     store_summary_decode(&a->stores, in);
     health_verdict_decode(&a->health, in);
+    a->resources.disk_budget = reader_left(in) > 0 ? reader_u64(in) : 0;
     return in->failed ? ERR_CORRUPT : 0;
 }
 

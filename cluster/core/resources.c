@@ -7,7 +7,7 @@ enum {
     FLAG_BUSY = 8,
     FLAG_MEMORY_HIGH = 16,
     FLAG_MEMORY_FULL = 32,
-    FLAG_DISK_SCARCE = 64,
+    /* Version 0.9.0 sets 64. */
 };
 
 void resource_report_encode(const struct resource_report *r, struct buf *out)
@@ -19,7 +19,6 @@ void resource_report_encode(const struct resource_report *r, struct buf *out)
                               (r->memory_high ? FLAG_MEMORY_HIGH : 0) |
                               (r->memory_full ? FLAG_MEMORY_FULL : 0) |
                               (r->disk_low ? FLAG_DISK_LOW : 0) |
-                              (r->disk_scarce ? FLAG_DISK_SCARCE : 0) |
                               (r->memory_low ? FLAG_MEMORY_LOW : 0)));
 }
 
@@ -34,7 +33,6 @@ void resource_report_decode(struct resource_report *r, struct reader *in)
     r->memory_full = (flags & FLAG_MEMORY_FULL) != 0;
     r->behind = (flags & FLAG_BEHIND) != 0;
     r->disk_low = (flags & FLAG_DISK_LOW) != 0;
-    r->disk_scarce = (flags & FLAG_DISK_SCARCE) != 0;
     r->memory_low = (flags & FLAG_MEMORY_LOW) != 0;
 }
 
@@ -73,6 +71,31 @@ uint64_t resource_least_storage(const struct resource_report *reports,
     return least;
 }
 
+static uint64_t budget_or_most(const struct resource_report *r)
+{
+    return r->disk_budget != 0 ? r->disk_budget : UINT64_MAX;
+}
+
+/* The most that enough live voters have to be a majority, or that all have. */
+static uint64_t majority_budget(const struct resource_report *reports,
+                                uint64_t voters, uint64_t live)
+{
+    int present = __builtin_popcountll(voters & live);
+    int needed = __builtin_popcountll(voters) / 2 + 1;
+    uint64_t most = 0;
+    CLUSTER_FOREACH_NODE (id, voters & live) {
+        uint64_t budget = budget_or_most(&reports[id]);
+        int count = 0;
+        CLUSTER_FOREACH_NODE (other, voters & live) {
+            count += budget_or_most(&reports[other]) >= budget;
+        }
+        if ((count >= needed || count == present) && budget > most) {
+            most = budget;
+        }
+    }
+    return most != UINT64_MAX ? most : 0;
+}
+
 void resource_summarize(struct resource_summary *s,
                         const struct resource_report *reports, uint64_t voters,
                         uint64_t live, uint64_t omissible)
@@ -92,7 +115,6 @@ void resource_summarize(struct resource_summary *s,
             now.busy |= r->busy ? bit : 0;
             now.behind |= r->behind ? bit : 0;
             now.disk_low |= r->disk_low ? bit : 0;
-            now.disk_scarce |= r->disk_scarce ? bit : 0;
             now.memory_low |= r->memory_low ? bit : 0;
         }
     }
@@ -108,6 +130,6 @@ void resource_summarize(struct resource_summary *s,
         now.disk_low = stuck;
     }
     now.behind &= ~stuck;
-    now.disk_scarce &= now.disk_low;
+    now.disk_budget = majority_budget(reports, voters, live);
     *s = now;
 }

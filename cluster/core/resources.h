@@ -14,12 +14,12 @@
 /* What a node says of itself. */
 struct resource_report {
     uint64_t storage_capacity; /* bytes; 0: unknown */
+    uint64_t disk_budget;      /* see cluster/disk_budget.h; 0: unknown */
     uint64_t memory_capacity;  /* bytes; 0: unknown */
     uint64_t memory_free;      /* bytes of that; not sent to peers */
     bool busy;                 /* it is halfway to being behind */
     bool behind;               /* its checkpoints lag */
     bool disk_low;             /* it has only its disk reserve left */
-    bool disk_scarce;          /* see space_verdict.scarce */
     bool memory_low;           /* it is near its memory budget */
     bool memory_high;          /* it uses RESOURCE_MEMORY_HIGH_PERCENT of it */
     bool memory_full;          /* it uses RESOURCE_MEMORY_FULL_PERCENT of it */
@@ -29,13 +29,14 @@ struct resource_report {
 struct resource_summary {
     uint64_t storage_capacity; /* smallest of the voters; 0: unknown */
     uint64_t memory_capacity;
+    uint64_t disk_budget; /* that a majority of the voters has; 0: unknown */
     uint64_t busy;        /* nodes that background work waits for; not sent */
     uint64_t behind;      /* nodes that publishers wait for */
     uint64_t disk_low;    /* nodes whose disks make the cluster refuse work */
-    uint64_t disk_scarce; /* those of them that report it; not sent */
     uint64_t memory_low;  /* nodes whose memory makes the cluster refuse work */
 };
 
+/* These four leave out disk_budget, which is the last field of a frame. */
 void resource_report_encode(const struct resource_report *r, struct buf *out);
 void resource_summary_encode(const struct resource_summary *s, struct buf *out);
 /* Errors set in->failed. */

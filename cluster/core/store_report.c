@@ -73,10 +73,6 @@ store_summarize(const struct store_report reports[CLUSTER_NODES_MAX + 1],
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct store_report *r = &reports[id];
         uint64_t bit = CLUSTER_NODE_BIT(id);
-        if ((current & bit) != 0 && r->usable != 0 &&
-            (s.usable_least == 0 || r->usable < s.usable_least)) {
-            s.usable_least = r->usable;
-        }
         s.snapshot_no_space |= r->snapshot_no_space ? bit : 0;
         s.snapshot_paused |= r->snapshot_paused ? bit : 0;
         if ((voters & bit) != 0 && r->page_percent > s.page_percent) {

@@ -14,7 +14,7 @@ from workloads_mass import ERRORS, FULL_SIZE_S, PATIENCE_S, Failure, Workload, l
 QUEUE, QUEUE_TOPIC = "$queue/stored/jobs", "stored/jobs"
 STREAM, STREAM_TOPIC = "stored", "stored/events"
 MESSAGE_BYTES = 8000
-# Parts of max_queue_disk. With the history of the names, they stay just below the mark of 60 %.
+# Parts of max_queue_disk. With the history of the names, they stay below every mark.
 LETTERS, JOBS, EVENTS, BACKLOG = 0.15, 0.08, 0.15, 0.09
 # More than a node with episodes.SMALL_MEMORY, or with a full disk, would remember by itself.
 NAMES = 100_000

@@ -1,5 +1,7 @@
 #include "cluster/space.h"
 
+#include "cluster/disk_budget.h"
+
 #include <criterion/criterion.h>
 
 #define MIB(n) ((uint64_t)(n) << 20)
@@ -55,17 +57,43 @@ Test(space, the_state_does_not_flap_at_the_threshold)
     cr_assert(space_assess(&u, true).low);
 }
 
-Test(space, it_is_scarce_at_half_of_the_reserve)
+Test(space, the_budget_is_the_room_less_the_growth)
 {
-    struct space_usage u = disk(9900, 9900 - 130);
-    cr_assert_not(space_assess(&u, true).scarce);
-    u = disk(9900, 9900 - 126);
-    cr_assert(space_assess(&u, true).scarce);
-    u = disk(100, 60);
-    u.state.disk_free = 0;
-    cr_assert_not(space_assess(&u, true).scarce, "with little data");
+    struct space_usage u = disk(9900, 9900 - 100);
+    u.growth = MIB(30);
+    cr_assert_eq(space_assess(&u, true).budget, MIB(70));
+    cr_assert(space_assess(&u, true).checkpoint);
+    u.growth = MIB(200);
+    cr_assert_eq(space_assess(&u, true).budget, DISK_BUDGET_NONE);
+    u = disk(9900, 9900);
+    cr_assert_eq(space_assess(&u, true).budget, DISK_BUDGET_TRICKLE);
+}
+
+Test(space, after_a_failed_checkpoint_deliveries_leave_the_log_to_deletions)
+{
+    struct space_usage u = disk(9900, 9900);
+    u.log.allocated = u.log.file;
     u.state_full = true;
-    cr_assert(space_assess(&u, true).scarce);
+    cr_assert_eq(space_assess(&u, true).budget, DISK_BUDGET_TRICKLE);
+    u.log.used = u.pending = MIB(70);
+    struct space_verdict v = space_assess(&u, true);
+    cr_assert(v.budget == DISK_BUDGET_NONE && !v.hold);
+}
+
+Test(space, the_classes_stop_in_order_on_every_disk)
+{
+    for (uint64_t size = MIB(16); size < MIB(100000); size *= 2) {
+        uint64_t reserve = space_reserve(size);
+        const struct disk_budget b = disk_budget_of(reserve, reserve, size / 2);
+        cr_assert_gt(disk_budget_spare(b, DISK_RESULT), 0);
+        for (enum disk_class kind = 1; kind < DISK_CLASSES; kind++) {
+            cr_assert_gt(disk_budget_spare(b, kind),
+                         disk_budget_spare(b, kind - 1));
+        }
+    }
+    cr_assert_eq(disk_budget_round(0), DISK_BUDGET_NONE);
+    cr_assert_eq(disk_budget_round(MIB(17) + 1), MIB(16));
+    cr_assert_eq(disk_budget_round(DISK_BUDGET_TRICKLE), DISK_BUDGET_TRICKLE);
 }
 
 Test(space, the_map_size_is_a_limit_too)
@@ -109,12 +137,12 @@ Test(space, the_ballast_grows_with_the_state_and_goes_when_the_disk_is_full)
     cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
     u.ballast = SPACE_RESERVE_MAX;
     u.state.disk_free = 0;
-    cr_assert_eq(space_assess(&u, false).ballast, MIB(248), "one step");
+    cr_assert_eq(space_assess(&u, false).ballast, MIB(240), "one step");
     cr_assert_eq(space_assess(&u, false).room, SPACE_RESERVE_MAX);
     u.contested = true;
     cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
     u.log_full = true;
-    cr_assert_eq(space_assess(&u, false).ballast, MIB(248));
+    cr_assert_eq(space_assess(&u, false).ballast, MIB(240));
     u.ballast = 0;
     u.state.disk_free = SPACE_RESERVE_MAX;
     cr_assert_eq(space_assess(&u, true).ballast, 0, "it does not flap");

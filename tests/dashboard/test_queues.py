@@ -218,8 +218,7 @@ class PlainWordsTest(BrowserCase):
             self.wait(".keywords samp", text)
         self.inspect("kinds")
         self.go("groups/%24queue%2Fkinds%2Fdeclared")
-        for text in ("ack_timeout_s=90 s", "max_age_s=2 h", "max_bytes=500 MB",
-                     "dead_letter_max_bytes=1 GiB"):
+        for text in ("ack_timeout_s=90 s", "max_age_s=2 h", "max_bytes=500 MB"):
             self.wait(".keywords code", text)
         self.assertNotIn("not declared", self.browser.body())
         self.go("groups/%24queue%2Fkinds%2Fundeclared")

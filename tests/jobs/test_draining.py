@@ -81,10 +81,10 @@ class ResultTest(DrainingCase):
             step(shop, "$delayed/1h;id=order/late")
             ctl(node, "groups", "set", "$queue/paid", "declared=true")
             self.store_jobs(node, left, bytes(1000))
-            shortages.leave_of_reserve(c.nodes, 3 / 4)
+            shortages.leave_of_reserve(c.nodes, 1 / 4)
             worker = consumer(node, QUEUE)
             accepted = self.finish(worker, left, JOB)
-            self.assertIn(accepted, range(10, 100))
+            self.assertIn(accepted, range(10, 10 * MIB // len(JOB)))
             node.wait_for_checkpoint()
             self.assertEqual(step(shop, "paid", dedup_id=1, delayed_cancel="order").reason, 0)
 
@@ -93,7 +93,7 @@ class ResultTest(DrainingCase):
                 for _ in range(accepted):
                     self.assertIsNotNone(reader.message())
                 accepted = wait_until(lambda: self.finish(worker, left, JOB), PATIENCE_S,
-                                      "the allowance is refilled")
+                                      "the budget has room again")
             self.await_drained(node)
 
     @deep_only
@@ -136,18 +136,18 @@ class ResultTest(DrainingCase):
                 self.assertIsNotNone(reader.message())
 
     @deep_only
-    def test_results_in_flight_count_towards_the_allowance(self):
+    def test_results_in_flight_count_towards_the_budget(self):
         with cluster_on_disks(3, 256) as c:
             node = c.followers()[0]
             workers = [consumer(node, QUEUE) for _ in range(40)]
             self.store_jobs(node, len(workers), b"job")
             jobs = [job_id(worker.message(ack=False)) for worker in workers]
-            shortages.leave_of_reserve(c.nodes, 3 / 4)
+            shortages.leave_of_reserve(c.nodes, 1 / 8)
             for worker, job in zip(workers, jobs):
                 worker.publish("results", bytes(MIB // 4), 1, wait=False,
                                properties=pairs(job_ack=job))
             reasons = [worker.expect(mqtt.PUBACK).reason for worker in workers]
-            self.assertIn(reasons.count(0), range(1, 5))
+            self.assertIn(reasons.count(0), range(1, 20), "5 MiB are above the floor")
 
     @deep_only
     def test_a_job_that_another_queue_still_holds_frees_nothing(self):

@@ -78,18 +78,17 @@ class NewLeaderTest(FullCase):
     options = ("max_queue_disk 8000000", "max_queue_head_messages 16", "tenant_share 100",
                "shared_group $queue/full declared=true")
 
-    def test_a_full_backlog_that_turns_into_dead_letters_leaves_room(self):
+    def test_a_full_backlog_that_turns_into_dead_letters_keeps_them(self):
         shop = self.connect()
-        self.fill(lambda i: step(shop, "full", bytes(20000)).reason)
+        count = self.fill(lambda i: step(shop, "full", bytes(20000)).reason)
         self.node.terminate()
         self.node.start()
         self.node.wait_serving()
         full = "/shared_groups/%24queue%2Ffull"
         self.call(200, "PATCH", full, {"max_age_s": 1, "on_max_age": "dead_letter"})
         wait_until(lambda: self.get(full)["depth"] == 0, PATIENCE_S, "no job is left")
-        wait_until(lambda: self.get("/nodes")[0]["backlog_disk_bytes"] < 0.7 * 8000000, PATIENCE_S,
-                   "the dead letters leave room for offline sessions")
-        self.assertGreater(self.get(full)["dead_letters_stored"], 100)
+        self.assertEqual(step(self.connect(), "full", bytes(20000)).reason, RETRY_LATER)
+        self.assertEqual(self.get(full)["dead_letters_stored"], count)
 
 
 class FullDiskTest(FullCase):

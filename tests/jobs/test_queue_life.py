@@ -570,7 +570,7 @@ class AlarmTest(LifeCase):
         self.clock.advance(HOUR)
         self.send(range(400), size=100_000)
         self.expect_alarm(OLD, "critical", "stopped growing")
-        self.assertLess(self.get(self.path)["depth"], 300)
+        self.assertLess(self.get(self.path)["depth"], 350)  # 16 MiB in memory, and its share
         self.refused("max_queue_disk", "POST", self.path + "/delete", status=409)
 
 

@@ -22,7 +22,7 @@ from tier import deep_only
 # The command takes effect (.), is refused (R), waits (w), or cannot occur (-). Columns are methods
 # of Shortages, and rows are methods of Commands. Messages go to the queue that is full, if any.
 TABLE = """
-                  nothing  disk  half_reserve  memory  all_backlogs  queue  tenant  frozen
+                  nothing  disk   last_floor   memory  all_backlogs  queue  tenant  frozen
 publish              .      R         R          R          R          R      R       R
 publish_over_http    .      R         R          R          R          R      R       R
 publish_transient    .      .         .          .          .          .      .       .
@@ -33,8 +33,8 @@ schedule             .      R         R          R          .          .      . 
 cancel               .      .         .          .          .          .      .       .
 pay                  .      .         R          .          .          R      .       R
 smaller_result       .      .         .          .          R          R      R       R
-larger_result        .      .         .          .          R          R      R       R
-huge_result          .      R         R          R          R          R      R       R
+larger_result        .      .         R          .          R          R      R       R
+huge_result          .      .         R          R          R          R      R       R
 acknowledge          .      .         .          .          .          .      .       -
 reject               .      .         .          .          .          .      .       -
 replay_letter        .      .         .          .          .          .      .       -
@@ -104,10 +104,15 @@ class Shortages:
 
     def disk(self, part=3 / 4):
         shortages.leave_of_reserve(self.nodes, part)
-        await_alarm(self.shop.node, "disk_limit_too_high")  # from then on, time-outs wait
+        await_alarm(self.shop.node, "disk_full")
 
-    def half_reserve(self):
-        self.disk(3 / 8)
+    def last_floor(self):
+        self.disk(1 / 4)
+        for node in self.nodes:
+            pathlib.Path(data(node, "ballast")).unlink(missing_ok=True)
+            shortages.take_all_but(node, 0)
+            wait_until(lambda n=node: gauge(n, "disk_available_bytes") < 4.25 * MIB, PATIENCE_S,
+                       "only the state's headroom is left")
 
     def memory(self):
         shortages.exhaust_memory(self.nodes)

@@ -118,8 +118,8 @@ class AlarmTest(UndeliveredCase):
     def test_each_kind_raises_an_alarm_with_its_remedy(self):
         self.declare(max_age_s=1, on_max_age="dead_letter")
         old = self.connect(version=4)
-        for _ in range(100):  # between 50 and 60 % of the bound
-            old.publish(self.topic, bytes(20000), 1)
+        for topic in [self.topic] * 100 + ["$delayed/1ms/close"] * 35:  # about 70 % of the bound
+            old.publish(topic, bytes(20000), 1)
         for topic in "$queue/jobs", "$delayed/1ms/close", "$delayed/900":
             old.publish(topic, "x", 1)
         self.connect().publish("$delayed/900;id=order/empty", "", 1)

@@ -89,10 +89,12 @@ def end_trouble(world):
 
 
 def fire_delayed(world):
-    if world.disk_limit_is_too_low:  # the dead letters above it stay, and time-outs wait
-        world.api.call("POST /configs_reset/{option}", "max_queue_disk", allow=(404,))
-
     def remaining():
+        # Dead letters stay even if they fill the limit, and time-outs then wait.
+        if world.disk_limit_is_too_low or any(
+                alarm["name"] == "delayed_held" and "dead-letters list" in alarm["message"]
+                for alarm in world.api.rows("/alarms")):
+            world.api.call("POST /configs_reset/{option}", "max_queue_disk", allow=(404,))
         rows = world.api.rows(timeouts.MESSAGES)
         for row in rows:
             if row["delayed_remaining"] > 2:

@@ -76,7 +76,7 @@ class FullQueue(FullNode):
 
 
 class Moves(FullQueue):
-    options = ["storage_map_size 64MiB"]
+    options = ["storage_map_size 16MiB"]
 
     def test_a_queue_expires(self):
         count = self.expire_queue()
@@ -117,7 +117,6 @@ class GrowthTest(Moves, unittest.TestCase):
 
 @deep_only
 class SmallJobTest(Moves, unittest.TestCase):
-    options = ["storage_map_size 16MiB"]
     payload = bytes(20)
 
 
@@ -234,9 +233,9 @@ class BadRunTest(FullQueue, unittest.TestCase):
 
 @deep_only
 class FailedCheckpointTest(FullQueue, unittest.TestCase):
-    """On the smallest store, the dead letters of the jobs in memory exceed the free space."""
+    """With this limit, the dead letters of the jobs in memory exceed the free space."""
     node_count = 3
-    options = ["storage_map_size 16MiB"]
+    options = ["storage_map_size 16MiB", "max_queue_memory 32MiB"]
     payload = GrowthTest.payload
     window = 10
 

@@ -72,6 +72,7 @@ extern const struct sim_machine sim_jobs;
 extern const struct sim_machine sim_streams;
 extern const struct sim_machine sim_clocks;
 extern const struct sim_machine sim_order;
+extern const struct sim_machine sim_shortages;
 
 void sim_mistakes_drive(struct sim *s);
 void sim_elections_drive(struct sim *s);
@@ -135,6 +136,7 @@ struct sim_totals {
     uint64_t stream_deliveries, stream_skips; /* of sim_streams */
     uint64_t stream_evictions;
     uint64_t scenes; /* of sim_order */
+    uint64_t refused_payments; /* of sim_shortages */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

@@ -233,9 +233,19 @@ bool cluster_any_busy(const struct cluster *c)
     return pressure_any_busy(c->node->core);
 }
 
-struct cluster_shortage cluster_shortage(const struct cluster *c)
+struct disk_budget cluster_disk_budget(const struct cluster *c)
 {
-    return pressure_shortage(c->node->core);
+    const struct hardware *h = c->node->hardware;
+    return pressure_disk_budget(c->node->core,
+                                h != NULL ? h->process.usage.state.used : 0);
+}
+
+void cluster_set_unwritten(struct cluster *c, uint64_t growth, bool full)
+{
+    if (c->node->hardware != NULL) {
+        c->node->hardware->process.usage.growth = growth;
+        c->node->hardware->process.usage.state_full = full;
+    }
 }
 
 const _Atomic bool *cluster_paused(const struct cluster *c)
@@ -250,10 +260,6 @@ enum cluster_refusal cluster_refusal(const struct cluster *c)
 }
 
 /* ---- what does not happen here */
-
-void cluster_set_state_full(struct cluster *c, bool full)
-{
-}
 
 bool cluster_has_successor(const struct cluster *c)
 {

@@ -1,5 +1,6 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
- *     [--machine append|mqtt|jobs|streams|clocks|mistakes|elections|order]
+ *     [--machine append|mqtt|jobs|streams|clocks|mistakes|elections|order|
+ *                shortages]
  *     [--disks] [--damage] [--flaps] [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
@@ -65,7 +66,7 @@ static const struct sim_machine *machine_named(const char *name)
     static const struct sim_machine *const machines[] = {
         &sim_append, &sim_mqtt,     &sim_jobs,     &sim_streams,
         &sim_clocks, &sim_mistakes, &sim_progress, &sim_elections,
-        &sim_order};
+        &sim_order,  &sim_shortages};
     for (size_t i = 0; i < sizeof machines / sizeof *machines; i++) {
         if (strcmp(name, machines[i]->name) == 0) {
             return machines[i];
@@ -222,6 +223,7 @@ static void totals_print(void)
         {"overtaken", t->stream_skips},
         {"evicted", t->stream_evictions},
         {"scenes", t->scenes},
+        {"refused payments", t->refused_payments},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         printf("%s%" PRIu64 " %s", i == 0 ? "" : ", ", rows[i].count,

@@ -130,32 +130,22 @@ class BacklogTest(unittest.TestCase):
                 wait_until(lambda: disk_bound(c.leader()) < 42 * MIB, 60, "the bound falls")
                 self.assertEqual(follower.terminate(), 0)
 
-    def test_dead_letters_give_way_to_other_queues(self):
-        with Cluster(1, options=["max_queue_disk 16MiB"]) as c:
+    def test_a_runaway_publisher_deletes_no_dead_letter_of_another_queue(self):
+        with Cluster(1, options=["max_queue_disk 16MiB", "max_queue_head_messages 16"]) as c:
             node = c.nodes[0]
-            for group in ("$queue/bad", "$queue/good"):
+            for group in ("$queue/bad", "$queue/runaway"):
                 ctl(node, "groups", "set", group, "declared=true")
             consumer = mqtt.Client(node.mqtt, "rejects", version=5, timeout=60)
             consumer.subscribe("$queue/bad", 1)
             p = publisher(node)
-            for _ in range(50):
-                self.assertEqual(publish_each(p, ["bad"] * 10, LARGE), 0)
-                for _ in range(10):
-                    packet_id = consumer.message(60, ack=False).id
-                    consumer.send(mqtt.packet(
-                        mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
-
-            def await_deletion():
-                wait_until(lambda: 8 * MIB < gauge(node, "backlog_disk_bytes") <
-                           11 * MIB, 30, "60 % of the bound are in use")
-
-            # The head takes 16 MiB, and the rest needs the disk. Deletion runs
-            # in the background, and four windows would fill this small bound.
-            for _ in range(240 // WINDOW):
-                await_deletion()
-                self.assertEqual(publish_each(p, ["good"] * WINDOW, LARGE), 0)
-            await_deletion()
-            self.assertGreater(metric(node, "shared.dead_letters.dropped"), 400)
+            self.assertEqual(publish_each(p, ["bad"] * 70, LARGE), 0)
+            for _ in range(70):
+                packet_id = consumer.message(60, ack=False).id
+                consumer.send(mqtt.packet(mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
+            self.assertGreater(publish_each(p, ["runaway"] * 200, LARGE), 0)
+            time.sleep(1)
+            queue = node.api("/api/v5/shared_groups/$queue%2Fbad")[1]
+            self.assertEqual(queue["dead_letters_stored"], 70)
 
 
 class BallastTest(unittest.TestCase):

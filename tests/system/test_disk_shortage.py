@@ -334,7 +334,7 @@ class WarningTest(ShortageCase):
             for topic in topics:
                 leave_session(node, topic, topic)
             p = publisher(node)
-            while gauge(node, "backlog_disk_bytes") < 0.6 * 16 * MIB:
+            while gauge(node, "backlog_disk_bytes") < 0.72 * 16 * MIB:
                 self.assertEqual(publish_each(p, topics, bytes(3000)), 0)
                 time.sleep(0.3)
             row = await_alarm(node, "backlog_high", "receivers that will miss messages (280)",

@@ -23,6 +23,15 @@ class DetourCase(TeamsCase):
         path = "/shared_groups/" + urllib.parse.quote(group, safe="")
         wait_until(lambda: self.api(path)["depth"] == 0, PATIENCE_S, "they become dead letters")
 
+    def send_until_dropped(self, topics, size):
+        """A stuck session refuses no publisher."""
+        def is_dropped():
+            send(self.runaway.client, topics, size)
+            return self.api("/metrics?aggregate=true")["delivery.dropped.backlog_full"] > 0
+
+        wait_until(is_dropped, PATIENCE_S, "a session is at its share")
+        self.await_alarm("messages_dropped", "stuck")
+
     def leave(self, user, name, filters, qos=1):
         client = device(self.node, user, name)
         client.subscribe(filters, qos)
@@ -40,6 +49,7 @@ class DeadLetterTest(DetourCase):
         self.assertIsNone(send(client, names * 21, SIZE))
         for name in names:
             self.await_empty("$queue/" + name)
+            self.api("/shared_groups/%24queue%2F" + name, "DELETE")  # its letters are left over
         self.leave("a", "till", "till")
         for _ in range(count):
             self.assertIsNone(send(client, ["till"], SIZE))
@@ -48,11 +58,11 @@ class DeadLetterTest(DetourCase):
 
     def test_they_make_room_for_the_backlog_of_a_lone_user(self):
         self.start(*SMALL_DISK)
-        self.check_offline_session(320)
+        self.check_offline_session(200)
 
     def test_many_small_lists_make_room_in_a_shared_cluster(self):
         self.start_teams(*SMALL_DISK)
-        self.check_offline_session(250)
+        self.check_offline_session(80)
 
     def test_a_forgotten_dead_letter_queue_stops_only_its_source(self):
         self.start_teams(f"max_queue_disk {DISK}", "max_queue_head_messages 30")
@@ -116,13 +126,13 @@ class BroadcastTest(DetourCase):
         topic = self.widen("b")
         stuck = device(self.node, "b", "stuck")
         stuck.subscribe(topic, 1)
-        self.exhaust(lambda: send(self.runaway.client, [topic], 100_000), 'tenant "b" is at its')
+        self.send_until_dropped([topic] * 5, 100_000)
         self.shop.order()
         self.assertEqual(self.node.terminate(PATIENCE_S), 0)
         self.node.start()
         self.node.wait_serving(PATIENCE_S)
         stuck = device(self.node, "b", "stuck")
-        self.assertTrue(all(stuck.message() for _ in range(60)))
+        self.assertTrue(all(stuck.message() for _ in range(50)))
         wait_until(lambda: self.use("b")["backlog_bytes"] < DISK // 2, PATIENCE_S,
                    "the backlog on disk shrinks")
         self.assertIsNone(send(connect(self.node, "b"), [topic]))
@@ -175,13 +185,13 @@ class BroadcastTest(DetourCase):
 
 
 @tier.deep_only
-class QueueMemoryTest(TeamsCase):
+class QueueMemoryTest(DetourCase):
     def test_stuck_consumers_that_fill_the_memory_do_not_stop_others(self):
         self.start_teams("max_queue_memory 1MiB", f"max_queue_disk {DISK}")
         stuck = {f"b/{n}": device(self.node, "b", f"stuck{n}") for n in range(100)}
         for topic, client in stuck.items():
             client.subscribe(topic, 1)
-        self.exhaust(lambda: send(self.runaway.client, list(stuck), SIZE), 'tenant "b"')
+        self.send_until_dropped(list(stuck), SIZE)
         node = self.api("/nodes")[0]
         self.assertGreater(node["backlog_memory_bytes"], node["backlog_memory_limit"])
         for _ in range(10):

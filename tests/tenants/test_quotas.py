@@ -99,7 +99,7 @@ class RuleTest(TeamsCase):
         small.subscribe("small", 1)
         small.disconnect()
         self.node.wait_offline("small", PATIENCE_S)
-        self.exhaust(lambda: runaway.backlogs(10), "is full")
+        self.exhaust(lambda: runaway.backlogs(10), "one backlog of")
         self.assertIsNone(send(runaway.client, ["small"] * 20))
 
     def test_a_forgotten_group_stops_no_other_and_its_timeouts_wait(self):

@@ -36,7 +36,7 @@ int ctl_nodes(const struct control *c)
         {"STATUS", "node_status"}, {"VERSION", "version"},
         {"UPTIME", "uptime"},      {"CONNECTIONS", "connections"},
         {"MEMORY", "memory_used"}, {"DISK FREE", "disk_available"},
-        {"LOAD1", "load1"}};
+        {"BUDGET", "disk_budget"}, {"LOAD1", "load1"}};
     struct api_reply r;
     int rc = control_call(c, "GET", "/nodes", NULL, &r);
     for (size_t i = 0; !c->json && i < json_array_size(r.body); i++) {

@@ -12,8 +12,11 @@ function usage(used, limit) {
 
 export const memoryUsage = (node) => usage(node.memory_budget_used, node.memory_budget);
 
-/** The budget is what the store holds plus what it can still get; other programs share the disk. */
+/** The total is what the store holds plus what it can still get; other programs share the disk. */
 export const diskUsage = (node) => usage(node.disk_used, node.disk_used + node.disk_available);
+
+export const diskBudget = (node) => node.disk_budget === undefined ? undefined
+  : t("disk.budget.left", {budget: bytes(node.disk_budget), reserve: bytes(node.disk_reserve)});
 
 /** Name and value pairs. Backlogs are replicated, so any running node has the figures. */
 export const backlogFacts = (node) => [

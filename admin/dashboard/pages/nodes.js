@@ -1,5 +1,5 @@
 import * as api from "../lib/api.js";
-import {backlogFacts, diskUsage, memoryUsage, refusalNotice} from "../lib/capacity.js";
+import {backlogFacts, diskBudget, diskUsage, memoryUsage, refusalNotice} from "../lib/capacity.js";
 import {meter} from "../lib/chart.js";
 import {h, patch, show} from "../lib/dom.js";
 import {duration, number, when} from "../lib/format.js";
@@ -79,6 +79,7 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
       [t("connections"), number(node.live_connections)],
       [t("memory"), memoryUsage(node)],
       [t("disk"), diskUsage(node)],
+      [t("disk.budget"), diskBudget(node)],
       [t("load"), t("load.of", {load: node.load1.toFixed(2), workers: node.workers})],
       [t("term"), number(node.term)],
       [t("applied"), number(node.applied_index)],

@@ -227,6 +227,8 @@ export default {
   "traffic.title": "Traffic",
   "memory": "Memory",
   "disk": "Disk",
+  "disk.budget": "Disk budget",
+  "disk.budget.left": "{budget}; new messages stop at {reserve}",
   "size": "Size",
   "usage": "{used} of {limit}",
   "backlog": "All backlogs",

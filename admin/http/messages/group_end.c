@@ -95,10 +95,10 @@ static uint64_t letter_space(struct machine *m, const struct group *g)
     /* On a disk this full, further dead letters would be trimmed at once. */
     struct backlog_status disk;
     backlog_status(m, &disk);
-    uint64_t spared = disk.disk_max / 100 * LETTERS_DISK_FLOOR;
+    uint64_t spared = disk.disk_max / 100 * letters_floor_percent(m);
     if (disk.disk_max != 0 && spared < max &&
         disk.disk_bytes + g->waiting_bytes >
-            disk.disk_max / 100 * LETTERS_DISK_SHARE) {
+            disk.disk_max / 100 * letters_trim_percent(m)) {
         max = spared;
     }
     return max > used ? max - used : 0;

@@ -140,6 +140,7 @@ static void set_budgets(json_t *o, const struct http *h)
     set(o, "disk_used", json_uint(disk->used));
     set(o, "disk_files", json_uint(disk->files));
     set(o, "disk_available", json_uint(disk->available));
+    set(o, "disk_budget", json_uint(disk->budget));
     set(o, "disk_reserve", json_uint(disk->reserve));
     set(o, "backlog_memory_bytes", json_uint(h->backlog.memory_bytes));
     set(o, "backlog_memory_limit", json_uint(h->backlog.memory_max));

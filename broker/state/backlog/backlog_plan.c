@@ -458,12 +458,6 @@ static bool prepare_replay(struct building *b, const struct lane_item *item)
     return true;
 }
 
-/* Does the run take its records out of the lane, to store them elsewhere? */
-static bool may_move(const struct building *b)
-{
-    return b->with_values && b->run.action != REFILL_SEARCH;
-}
-
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct building *b = ctx;
@@ -476,7 +470,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
                                      : b->bytes_left == 0) {
         return false;
     }
-    if ((may_move(b) && moves_wait(b->m, b->lane)) || is_not_due(b, item)) {
+    if (is_not_due(b, item)) {
         return false;
     }
     if (b->run.action == REFILL_SEARCH &&
@@ -513,9 +507,6 @@ static bool add_record(void *ctx, const struct lane_item *item)
         use_shelf(b, item, use);
     }
     refill_put_record(&b->runs, &item->receipt, value);
-    if (may_move(b)) {
-        moves_note_read(b->m, b->lane, bytes);
-    }
     b->bytes += bytes;
     b->bytes_left -= moves ? 0 : min_u64(b->bytes_left, item->receipt.size);
     b->run.count++;

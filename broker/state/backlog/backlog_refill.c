@@ -292,7 +292,6 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
     struct lane *key_lane = side_lane_of_message(g, body->message, &job.origin);
     job.id = machine_new_id(m);
     if (key_lane != NULL) {
-        moves_note_write(m, g, message_size(body->message));
         side_lane_append(m, key_lane, body, &job);
     } else {
         groups_add(m->groups, g, job.id, body, &job.origin);

@@ -46,6 +46,9 @@ bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,
 bool machine_propose_next_fire(struct machine *m, uint64_t now_ms,
                                unsigned in_flight, struct machine_judge *judge,
                                struct buf *out);
+/* While this is set, no one-shot message with a name is proposed, nor any that
+ * is due after it. */
+void machine_hold_named_timeouts(struct machine *m, bool holds);
 /* Appends SETTLE / REPLAY commands for work that is waiting; false if none. */
 bool machine_work(struct machine *m, struct machine_judge *judge,
                   struct buf *out);

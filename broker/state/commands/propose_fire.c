@@ -1,5 +1,6 @@
 /* Builds FIRE: first the held messages that can go, then the due ones after the
  * leader's cursor. Nothing here changes replicated state. */
+#include "base/saturating.h"
 #include "broker/state/commands/propose.h"
 
 #include "broker/mqtt/levels.h"
@@ -33,6 +34,17 @@ uint64_t machine_next_fire(struct machine *m)
     return all_must_wait(m)
                ? MACHINE_NEVER
                : delayed_upcoming(m->delayed, (struct pair){0}).high;
+}
+
+void machine_hold_named_timeouts(struct machine *m, bool holds)
+{
+    m->fire_cursor.holds_names = holds;
+}
+
+static bool awaits_payment(const struct machine *m,
+                           const struct delayed_view *v)
+{
+    return m->fire_cursor.holds_names && v->name.len > 0 && !delayed_repeats(v);
 }
 
 struct draft {
@@ -108,7 +120,8 @@ static void release_front(struct review *r, uint64_t receiver)
     for (uint32_t i = 0; first && i < hold.count; i++) {
         first = front_of(r, hold.receivers[i]) == hold.turn;
     }
-    if (!first || !holds_have_room(d->m, &v) || !add_message(d, &v)) {
+    if (!first || awaits_payment(d->m, &v) || !holds_have_room(d->m, &v) ||
+        !add_message(d, &v)) {
         return;
     }
     buf_add_uvarint(&d->released, id);
@@ -163,6 +176,26 @@ static void add_released(struct draft *d, uint64_t now_ms)
 
 /* ---- due messages */
 
+/* The latest due time that the next command may cover. */
+static uint64_t until_of(const struct machine *m, uint64_t now_ms, uint32_t max)
+{
+    struct pair at = m->fire_cursor.at;
+    for (uint32_t n = 0; m->fire_cursor.holds_names; n++) {
+        at = delayed_upcoming(m->delayed, at);
+        struct delayed_view v;
+        if (at.high > now_ms || !delayed_get(m->delayed, at.low, &v)) {
+            break;
+        }
+        if (awaits_payment(m, &v)) {
+            return saturating_sub(at.high, 1);
+        }
+        if (n == max) {
+            return at.high;
+        }
+    }
+    return now_ms;
+}
+
 /* Stops where apply will. */
 static void add_due(struct draft *d, uint64_t now_ms, uint32_t max)
 {
@@ -188,13 +221,14 @@ static bool propose(struct machine *m, uint64_t now_ms, uint32_t max,
         return false;
     }
     add_released(&d, now_ms);
-    add_due(&d, now_ms, max);
+    uint64_t until_ms = until_of(m, now_ms, max);
+    add_due(&d, until_ms, max);
     if (d.count == 0) {
         return false;
     }
     const struct command command = {
         .type = COMMAND_FIRE,
-        .fire = {.until_ms = now_ms,
+        .fire = {.until_ms = until_ms,
                  .max = max,
                  .rights = {.asked = judge != NULL,
                             .list = buf_bytes(&d.rights),

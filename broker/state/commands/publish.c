@@ -46,8 +46,10 @@ static uint8_t keep_misaddressed(struct machine *m,
                                     !letter_reason_is_refusal(reason)))) {
         return REASON_TOPIC_NAME_INVALID;
     }
-    /* Deleting the oldest has fallen behind: spare the reserve. */
-    if (admission_of_cluster(m, CLASS_TIMEOUT) != ADMIT_STORE ||
+    /* Deleting the oldest has fallen behind: spare the reserve. A list that is
+     * bounded by login needs no room beyond its own small part. */
+    if ((machine_level(m) < REFUSED_MESSAGES_LEVEL &&
+         admission_of_cluster(m, CLASS_TIMEOUT) != ADMIT_STORE) ||
         refused_letters_overflow(m)) {
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return REASON_QUOTA_EXCEEDED;

@@ -14,6 +14,7 @@ struct fire_cursor {
         size_t bytes;
     } flights[FIRES_IN_FLIGHT_MAX]; /* the oldest first */
     unsigned count;
+    bool holds_names; /* see machine_hold_named_timeouts() */
 
     /* The search for held messages that can fire. */
     uint64_t review_ms; /* cluster time of the next one */

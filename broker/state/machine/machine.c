@@ -29,7 +29,6 @@ struct machine *machine_create(const struct machine_options *opt)
     struct machine *m = mem_zalloc(1, sizeof *m);
     m->opt = *opt;
     m->level = 1;
-    moves_init(&m->moves);
     for (size_t i = 0; i < MACHINE_NODES; i++) {
         list_init(&m->nodes[i].sessions);
         list_init(&m->nodes[i].interests);

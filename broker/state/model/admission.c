@@ -1,5 +1,6 @@
 #include "broker/state/model/admission.h"
 
+#include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
@@ -17,7 +18,7 @@ enum {
     MARK_DORMANT = BACKLOG_DORMANT_PERCENT,
     MARK_DORMANT_AWAITED = 57,
     MARK_LONG = BACKLOG_UNUSED_PERCENT,
-    MARK_SHORT = 85,
+    MARK_SHORT = BACKLOG_SKIP_PERCENT,
     MARK_FULL = 100,
     MARK_TIMEOUTS = 105,
     MARK_RESERVE = 110,
@@ -46,6 +47,11 @@ static enum admission answer(enum message_class kind, bool full)
     return full ? classes[kind].when_full : ADMIT_STORE;
 }
 
+static bool has_shares(const struct machine *m)
+{
+    return machine_level(m) >= DISK_SHARES_LEVEL;
+}
+
 /* ---- receivers */
 
 struct queue_view {
@@ -69,13 +75,24 @@ static void add_stored(struct head_size *sum, const struct lane *lane)
 
 static struct quota_backlog quota_of_session(const struct session *s)
 {
-    return (struct quota_backlog){s->charge.holder, s->durable->queue.lane,
-                                  NULL, 0};
+    return (struct quota_backlog){.holder = s->charge.holder,
+                                  .lane = s->durable->queue.lane};
 }
 
-static struct quota_backlog quota_of_group(const struct group *g)
+static struct quota_backlog quota_of_group(const struct machine *m,
+                                           const struct group *g)
 {
-    return (struct quota_backlog){g->charge.holder, g->lane, g, 0};
+    return (struct quota_backlog){.holder = g->charge.holder,
+                                  .lane = g->lane,
+                                  .group = g,
+                                  .has_letters = has_shares(m)};
+}
+
+/* One slow client must not stop a topic. An operator has declared a bridge. */
+static bool session_may_refuse(const struct machine *m, const struct session *s)
+{
+    return !has_shares(m) ||
+           bytes_equal_str(session_text(s, SESSION_USERNAME), BRIDGE_USERNAME);
 }
 
 static struct queue_view view_session(const struct machine *m,
@@ -90,7 +107,7 @@ static struct queue_view view_session(const struct machine *m,
                                .stored = stored,
                                .has_lane = lane != NULL,
                                .served = online,
-                               .reserved = online,
+                               .reserved = online && session_may_refuse(m, s),
                                .bounded = s->queue_bytes_max == 0};
 }
 
@@ -110,7 +127,7 @@ static bool never_refuses(const struct machine *m, const struct group *g)
            (group_is_unattended(g) && !group_keeps_refusing(g, m->at.stamp_ms));
 }
 
-static bool may_fill_disk(const struct machine *m, const struct group *g)
+bool admission_group_refuses(const struct machine *m, const struct group *g)
 {
     return g->policy.declared || is_served_queue(m, g);
 }
@@ -124,12 +141,12 @@ static struct queue_view view_group(const struct machine *m,
     struct head_size stored = {sides.span, sides.bytes};
     add_stored(&stored, g->lane);
     bool has_lane = g->lane != NULL || side_lane_count(g, true) > 0;
-    return (struct queue_view){.quota = quota_of_group(g),
+    return (struct queue_view){.quota = quota_of_group(m, g),
                                .head = backlog_group_head(m, g),
                                .stored = stored,
                                .has_lane = has_lane,
                                .served = group_is_consumed(g),
-                               .reserved = may_fill_disk(m, g),
+                               .reserved = admission_group_refuses(m, g),
                                .dormant = group_is_dormant(g, m->at.stamp_ms),
                                .leftover = g->durable && group_is_leftover(g),
                                .bounded = !p->declared && p->max_bytes == 0};
@@ -162,14 +179,27 @@ static bool gives_way(const struct machine *m, const struct quotas *quotas,
                !quota_disk_is_within_room(quotas, q->quota, size,
                                           MARK_LEFTOVER_SMALL);
     }
-    return q->dormant &&
+    return q->dormant && !has_shares(m) &&
            !may_grow_unserved(m, quotas, q->quota, size, MARK_DORMANT);
 }
 
 static uint64_t builtin_max_bytes(const struct machine *m)
 {
     uint64_t max = m->limits.backlog_bytes_max;
-    return max != 0 ? max : BACKLOG_BYTES_DEFAULT;
+    if (max != 0) {
+        return max;
+    }
+    return has_shares(m) ? UINT64_MAX : BACKLOG_BYTES_DEFAULT;
+}
+
+/* For a receiver that refuses no publisher. Only earlier levels use `mark`. */
+static bool is_past_share(const struct machine *m, const struct quotas *quotas,
+                          struct quota_backlog backlog, unsigned mark,
+                          bool notes)
+{
+    return has_shares(m)
+               ? quota_disk_is_full(quotas, backlog, MARK_SHORT, notes)
+               : quota_disk_is_short(quotas, backlog, mark, notes);
 }
 
 static unsigned mark_of_unused(const struct queue_view *q)
@@ -200,7 +230,7 @@ static enum backlog_route route(const struct machine *m,
     }
     bool misses =
         !q->reserved && !accepted &&
-        quota_disk_is_short(m->quotas, q->quota, mark_of_unused(q), true);
+        is_past_share(m, m->quotas, q->quota, mark_of_unused(q), true);
     return misses ? BACKLOG_DROP : BACKLOG_TO_LANE;
 }
 
@@ -231,6 +261,9 @@ bool admission_stops_fanouts(const struct machine *m)
 
 bool admission_offers_reserve(const struct machine *m)
 {
+    if (has_shares(m)) {
+        return quota_disk_is_at(m->quotas, MARK_DORMANT);
+    }
     return quota_disk_is_at(m->quotas, MARK_LONG) &&
            !quota_disk_is_at(m->quotas, MARK_RESERVE);
 }
@@ -253,7 +286,8 @@ enum admission admission_of_session(const struct machine *m,
     }
     const struct queue_view q = view_session(m, s);
     bool waits = kind == CLASS_TIMEOUT && backlog_disks_are_full(m);
-    return answer(kind, q.reserved && needs_lane(m, &q) &&
+    bool counts = kind == CLASS_TIMEOUT ? q.served : q.reserved;
+    return answer(kind, counts && needs_lane(m, &q) &&
                             (waits || quota_disk_is_full(m->quotas, q.quota,
                                                          MARK_FULL, true)));
 }
@@ -298,32 +332,53 @@ bool admission_may_store_incoming(const struct machine *m,
 static bool is_full_at(const struct machine *m, const struct group *g,
                        unsigned mark)
 {
-    return quota_disk_is_full(m->quotas, quota_of_group(g), mark, false);
+    return quota_disk_is_full(m->quotas, quota_of_group(m, g), mark, false);
+}
+
+/* Would the group be full for a payment even if there were no dead letters? */
+static bool is_full_without_letters(const struct machine *m,
+                                    const struct group *g)
+{
+    if (!has_shares(m)) {
+        return true;
+    }
+    struct quotas quotas = *m->quotas;
+    if (quotas.max[QUOTA_BACKLOG] != 0) {
+        quotas.max[QUOTA_BACKLOG] += quota_disk_use_of_letters(m->quotas);
+    }
+    struct quota_backlog backlog = quota_of_group(m, g);
+    backlog.has_letters = false;
+    return quota_disk_is_full(&quotas, backlog, MARK_RESERVE, false);
 }
 
 bool admission_group_has_reserve(const struct machine *m, const struct group *g)
 {
     return !group_is_dormant(g, m->at.stamp_ms) &&
-           !is_full_at(m, g, MARK_RESERVE);
+           !(is_full_at(m, g, MARK_RESERVE) && is_full_without_letters(m, g));
 }
 
 bool admission_reserves_awaited(const struct machine *m, const struct group *g)
 {
+    if (has_shares(m)) {
+        return ((g->policy.durable_by_default && group_is_vacant(g)) ||
+                group_awaits_worker(g)) &&
+               !is_full_at(m, g, MARK_FULL);
+    }
     if (g->policy.durable_by_default && group_is_vacant(g)) {
-        return !quota_disk_is_short(m->quotas, quota_of_group(g), MARK_SHORT,
+        return !quota_disk_is_short(m->quotas, quota_of_group(m, g), MARK_SHORT,
                                     false);
     }
     return group_awaits_worker(g) &&
-           may_grow_unserved(m, m->quotas, quota_of_group(g), 0,
+           may_grow_unserved(m, m->quotas, quota_of_group(m, g), 0,
                              MARK_DORMANT_AWAITED);
 }
 
 bool admission_may_shelve(const struct machine *m, const struct group *g)
 {
-    return may_fill_disk(m, g)
+    return admission_group_refuses(m, g)
                ? !quota_disk_is_at(m->quotas, MARK_FULL)
-               : !quota_disk_is_short(m->quotas, quota_of_group(g), MARK_LONG,
-                                      false);
+               : !is_past_share(m, m->quotas, quota_of_group(m, g), MARK_LONG,
+                                false);
 }
 
 static bool needs_reserved_lane(const struct machine *m, const struct group *g)
@@ -345,9 +400,10 @@ static bool blocks_at(const struct machine *m, const struct group *g,
     return is_full_at(m, g, mark) &&
            (g->policy.stream || publishes_letters(m, g) ||
             needs_reserved_lane(m, g) ||
-            (may_fill_disk(m, g) &&
-             quota_disk_limits_letters(m->quotas, g, mark))) &&
-           quota_disk_is_full(m->quotas, quota_of_group(g), mark, true);
+            (admission_group_refuses(m, g) &&
+             quota_disk_limits_letters(m->quotas, quota_of_group(m, g),
+                                       mark))) &&
+           quota_disk_is_full(m->quotas, quota_of_group(m, g), mark, true);
 }
 
 /* Dead letters cannot be refused. So a group takes no new messages while a
@@ -391,8 +447,11 @@ static bool blocks(const struct machine *m, const struct group *g,
     unsigned mark = classes[kind].mark;
     switch (kind) {
     case CLASS_ORDINARY:
-    case CLASS_PAYMENT:
         return letter_topic_blocks_at(m, g, mark) || blocks_at(m, g, mark);
+    case CLASS_PAYMENT:
+        return letter_topic_blocks_at(m, g, mark) ||
+               (is_full_at(m, g, mark) && is_full_without_letters(m, g) &&
+                blocks_at(m, g, mark));
     case CLASS_RESULT: /* the reserve is not for a backlog of results */
         return letter_topic_blocks_at(m, g, mark) ||
                blocks_at(m, g, needs_reserved_lane(m, g) ? MARK_FULL : mark);
@@ -460,6 +519,11 @@ bool admission_is_nearly_full(const struct machine *m, const struct group *g)
             is_full_at(m, g, MARK_FULL - MARK_FULL / NEARLY_FULL_DIVISOR));
 }
 
+bool admission_nears_share(const struct machine *m, const struct group *g)
+{
+    return is_full_at(m, g, MARK_SHORT);
+}
+
 static bool refuses_at_builtin_bound(const struct machine *m,
                                      const struct group *g,
                                      const struct message *msg)
@@ -524,7 +588,7 @@ static bool skips_at(const struct machine *m, const struct quotas *quotas,
                      const struct queue_view *q, unsigned mark)
 {
     return !q->reserved &&
-           (quota_disk_is_short(quotas, q->quota, mark, false) ||
+           (is_past_share(m, quotas, q->quota, mark, false) ||
             gives_way(m, quotas, q, 0));
 }
 
@@ -562,7 +626,7 @@ struct backlog_outlook admission_outlook_of_session(const struct machine *m,
 struct backlog_outlook admission_outlook_of_group(const struct machine *m,
                                                   const struct group *g)
 {
-    if (!g->durable || g->stream.reads || may_fill_disk(m, g)) {
+    if (!g->durable || g->stream.reads || admission_group_refuses(m, g)) {
         return (struct backlog_outlook){0};
     }
     const struct queue_view now = view_group(m, g);

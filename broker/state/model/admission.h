@@ -4,24 +4,19 @@
  *      refuse its publisher, or make it wait, for all receivers.
  *   2. admission_place_*(), for each receiver: in memory, on disk, or skipped.
  *
- * Only a receiver that is in use may refuse: a connected session, a declared
- * group, or a lasting queue with a consumer. Any other one skips messages
- * instead, and does so earlier. The marks are percentages of queue_disk_max, or
- * of a tenant's share of it (quota/disk.h):
+ * A backlog, with its dead letters, may use its share (quota/disk.h) of these
+ * percentages of queue_disk_max:
  *
- *    40  a leftover skips messages (ground/groups/linger.h), unless it is
- *        smaller than the room left below 50
- *    55  a dormant queue skips messages
- *    57  it also skips time-outs, payments and results
- *    60  dead letters are trimmed (routing/letters.h)
- *    70  an unused receiver with a long backlog skips messages
- *    85  every unused receiver does
- *   100  publishers are refused, and time-outs wait for their queues
+ *    85  a session, or a group that refuses nobody, skips new messages
+ *   100  a declared group, a lasting queue with a consumer, or a bridge refuses
+ *        its publishers, and time-outs wait for their queues
  *   105  time-outs also wait for streams, dead_letter topics and fan-outs
- *   110  results and payments are refused too
+ *   110  results and payments are refused too; payments not for dead letters
  *
- * 55 and 57 spare a queue that is smaller than the room left below 60.
- * While the disks are full below the bound, time-outs wait as they do at 100.
+ * A leftover (ground/groups/linger.h) skips messages from 40 on, unless it is
+ * smaller than the room left below 50. While the disks are full, time-outs wait
+ * as they do at 100. Below DISK_SHARES_LEVEL, dead letters do not count, a
+ * connected session refuses too, and the others skip from the marks 55 to 85.
  *
  * Every answer follows from the replicated state alone. Private to
  * broker/state. Owner: the machine's thread. */
@@ -106,6 +101,9 @@ enum backlog_fit {
 };
 enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
                                size_t size);
+/* Does the group refuse publishers at its share, rather than skip messages? */
+bool admission_group_refuses(const struct machine *m, const struct group *g);
+bool admission_nears_share(const struct machine *m, const struct group *g);
 /* Would the group soon refuse messages, or skip them if it could not? A queue
  * that is at its bound has a little room after each finished job. */
 bool admission_is_nearly_full(const struct machine *m, const struct group *g);

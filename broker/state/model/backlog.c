@@ -59,6 +59,11 @@ static uint64_t memory_used(const struct machine *m)
            groups_error_bytes(m->groups);
 }
 
+uint64_t backlog_memory_bytes(const struct machine *m)
+{
+    return memory_used(m);
+}
+
 uint64_t backlog_key_lanes_max(const struct machine *m)
 {
     return backlog_memory_max(m) / 4 / LANE_SIDE_BYTES;

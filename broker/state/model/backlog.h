@@ -25,7 +25,8 @@
  *   queue_disk_max     all lanes; else queue_disk_auto, else no limit
  *   queue_disk_scale   the lanes' pages in percent of their estimate, as the
  *                      nodes have measured them; 100; from machine level 3 on
- *   backlog_bytes_max  one session or undeclared group; 1 GiB
+ *   backlog_bytes_max  one session or undeclared group; no limit, or 1 GiB
+ *                      below DISK_SHARES_LEVEL
  *   queue_head_max     messages in one head; 65,536
  *
  * Owner: the machine's thread. */
@@ -57,6 +58,8 @@ void backlog_status(const struct machine *m, struct backlog_status *out);
 /* Its two bounds alone, in bytes, for callers that run in every iteration. */
 uint64_t backlog_memory_max(const struct machine *m);
 uint64_t backlog_disk_max(const struct machine *m);
+/* Likewise, its memory_bytes. */
+uint64_t backlog_memory_bytes(const struct machine *m);
 /* From so many side lanes on, further keys share the lanes of their buckets. */
 uint64_t backlog_key_lanes_max(const struct machine *m);
 /* True while the lanes are at queue_disk_max. */

@@ -11,6 +11,8 @@
 #define BACKLOG_LEFTOVER_PERCENT 40U
 #define BACKLOG_DORMANT_PERCENT  55U
 #define BACKLOG_UNUSED_PERCENT   70U
+/* From DISK_SHARES_LEVEL on, the last two have shares of this percentage. */
+#define BACKLOG_SKIP_PERCENT 85U
 
 /* A bound is near if the backlogs would reach it by growing this much. */
 static inline uint64_t backlog_grown(uint64_t size)

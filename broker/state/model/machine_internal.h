@@ -197,7 +197,7 @@ struct machine {
     bool streams_need_review; /* see streams_review_space() */
     /* See letters_review_space(). */
     uint64_t letters_scan_ms;
-    uint64_t letters_cap, spared_letters_cap;
+    uint64_t letters_caps[3]; /* by enum list_rank */
     struct letter_threshold { /* see routing/letter_threshold.h */
         uint64_t page_bytes;  /* the threshold; 0 before the first review */
         uint64_t ceiling;     /* it may rise to this for the heads; or 0 */

@@ -296,6 +296,10 @@ void settings_policy_with(const struct machine *m, struct bytes name,
     if (m->level >= NO_AGE_LIMIT_LEVEL && (out->named & SHARE_LETTER_AGE) == 0) {
         out->dead_letter_max_age_s = 0;
     }
+    if (m->level >= DISK_SHARES_LEVEL &&
+        (out->named & SHARE_LETTER_BYTES) == 0) {
+        out->dead_letter_max_bytes = 0;
+    }
 }
 
 /* ---- changes */

@@ -168,8 +168,6 @@ static void shelve(struct machine *m, struct group_entry *e, struct lane *lane,
     } else {
         lane_append(lane, &record);
     }
-    e->group->moves.is_retrying |= due_ms != 0;
-    moves_note_write(m, e->group, message_size(e->body->message));
     expect_answer(m, e, lane);
     groups_shelve(m->groups, e);
     machine_counted(m, COUNTER_BACKLOG_SHELVED);

@@ -1,11 +1,12 @@
 #include "broker/state/quota/disk.h"
 
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/quota/refusals.h"
 
 #define SMALL_BACKLOGS_PERCENT 90U
 #define OTHER_TENANTS_PERCENT  95U
-/* Of max_disk, divided among the tenant's lists of dead letters. */
+/* Of the bound, divided among the tenant's lists of dead letters. */
 #define FEW_LETTERS_PERCENT 10U
 
 uint64_t quota_disk_use(const struct quotas *q)
@@ -24,12 +25,30 @@ bool quota_disk_is_tight(const struct quotas *q)
     return q->has_limits || quota_disk_is_at(q, q->share * q->share / 100);
 }
 
+static uint64_t bytes_of_lane(const struct quotas *q, const struct lane *lane)
+{
+    return lane != NULL
+               ? lanes_metered_bytes(q->lanes, lane->meter.current.own_bytes,
+                                     lane->meter.current.shared_bytes)
+               : 0;
+}
+
+uint64_t quota_disk_use_of_letters(const struct quotas *q)
+{
+    uint64_t bytes = 0;
+    struct ordered_pos pos = ordered_first();
+    const struct lane *lane = NULL;
+    while ((lane = lanes_named_next(q->lanes, &pos)) != NULL) {
+        bytes += lane_disk_bytes(lane);
+    }
+    return bytes * q->page_percent / 100;
+}
+
 static uint64_t bytes_of_backlog(const struct quotas *q, struct quota_backlog b)
 {
-    uint64_t bytes = b.held_bytes;
-    if (b.lane != NULL) {
-        bytes += lanes_metered_bytes(q->lanes, b.lane->meter.current.own_bytes,
-                                     b.lane->meter.current.shared_bytes);
+    uint64_t bytes = b.held_bytes + bytes_of_lane(q, b.lane);
+    if (b.has_letters) {
+        bytes += bytes_of_lane(q, group_letters(q->lanes, b.group));
     }
     if (b.group != NULL) {
         const struct lane_sums sides = lane_sides_sums(b.group->sides);
@@ -130,13 +149,17 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
     return full;
 }
 
-bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
-                               unsigned percent)
+bool quota_disk_limits_letters(const struct quotas *q,
+                               struct quota_backlog backlog, unsigned percent)
 {
-    const struct holder *tenant = holder_tenant(g->charge.holder);
-    const struct frame f = limit_frame(q, tenant, percent);
-    if (f.gauge.use < f.gauge.bound || !g->policy.keep_dead_letters) {
+    const struct group *g = backlog.group;
+    struct frame f = limit_frame(q, holder_tenant(backlog.holder), percent);
+    if (!g->policy.keep_dead_letters ||
+        (!backlog.has_letters && f.gauge.use < f.gauge.bound)) {
         return false;
+    }
+    if (backlog.has_letters && f.gauge.bound == QUOTA_UNBOUNDED) {
+        f = cluster_frame(q, percent);
     }
     const struct lane *list = group_letters(q->lanes, g);
     /* Lists are not counted by tenant, so this is an estimate. */

@@ -6,7 +6,7 @@
 
 #include "broker/state/quota/quota.h"
 
-/* The percentage of the bound from which dead letters are trimmed. */
+/* Below DISK_SHARES_LEVEL, dead letters are trimmed from this percentage on. */
 #define LETTERS_DISK_SHARE 60U
 
 struct group;
@@ -18,6 +18,7 @@ struct quota_backlog {
     const struct lane *lane;   /* may be NULL */
     const struct group *group; /* may be NULL */
     uint64_t held_bytes;       /* in a bridge's further lanes */
+    bool has_letters;          /* the group's dead letters count too */
 };
 
 /* The bytes of the pages of all lanes but the spare one, and whether they have
@@ -33,16 +34,20 @@ uint64_t quota_disk_use_of(const struct quotas *q,
 bool quota_disk_is_tight(const struct quotas *q);
 
 /* Must the backlog's publishers be refused, if the cluster's bound and the
- * tenant's limit are `percent` (100 or more) of their values? A refusal by a
+ * tenant's limit are `percent` (85 or more) of their values? A refusal by a
  * share or a limit is noted if `notes` is set. */
 bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
                         unsigned percent, bool notes);
 
-/* Does the group keep and have dead letters, while its tenant is at `percent`
- * of max_disk? A job that fits into memory could then add to them. A few
- * letters do not count: the tenant may need this group to consume its data. */
-bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
-                               unsigned percent);
+/* The bytes of the pages of all dead letters. Linear in the number of lists. */
+uint64_t quota_disk_use_of_letters(const struct quotas *q);
+
+/* For a group that is full. Does it keep and have dead letters, which count for
+ * it, or for a tenant that is at `percent` of max_disk?
+ * A job that fits into memory could then add to them. A few letters do not
+ * count: the tenant may need this group to consume its data. */
+bool quota_disk_limits_letters(const struct quotas *q,
+                               struct quota_backlog backlog, unsigned percent);
 
 /* Are the cluster and the holder's tenant below `percent` of their bounds, and
  * well below the point from which shares can refuse a publisher? */

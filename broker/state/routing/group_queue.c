@@ -150,7 +150,7 @@ static void on_changed(void *ctx, struct group *g, struct group_member *gm,
 {
     struct machine *m = ctx;
     if (gm == NULL) {
-        move_account_clear_failures(&g->moves); /* its policy may be new */
+        g->balance = 0; /* its policy may be new */
     }
     if (gm != NULL || joined || g->durable) {
         m->opt.events->group_changed(m->opt.ctx, g, gm, joined);

@@ -1,16 +1,17 @@
 #include "broker/state/routing/letter_threshold.h"
 
 #include "base/saturating.h"
-#include "broker/state/model/backlog_outlook.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/letters.h"
+
+#include <string.h>
 
 #define STEP_DIVISOR 16U
 /* Long enough for the checkpoints that follow a fall of the bound. */
 #define RESCALE_MS 300000U
 /* Trimming must begin in time to protect the backlogs of offline sessions. */
-#define SPARED_PERCENT_MAX ((LETTERS_DISK_SHARE + BACKLOG_UNUSED_PERCENT) / 2)
+#define SPARED_PERCENT_MAX(m) (letters_trim_percent(m) + 5)
 
 static uint64_t percent_of_bound(const struct machine *m, uint64_t percent)
 {
@@ -23,8 +24,7 @@ void letter_threshold_restart(struct machine *m)
     const struct letter_threshold *t = &m->letter_threshold;
     m->letter_threshold = (struct letter_threshold){.ceiling = t->ceiling,
                                                     .heads_max = t->heads_max};
-    m->letters_cap = 0;
-    m->spared_letters_cap = 0;
+    memset(m->letters_caps, 0, sizeof m->letters_caps);
 }
 
 /* When the limit of the heads falls, they move to disk, which must not displace
@@ -51,7 +51,7 @@ static uint64_t review_heads(struct machine *m, uint64_t used)
 static void review_bound(struct machine *m, uint64_t now_ms)
 {
     struct letter_threshold *t = &m->letter_threshold;
-    uint64_t share = percent_of_bound(m, LETTERS_DISK_SHARE);
+    uint64_t share = percent_of_bound(m, letters_trim_percent(m));
     uint64_t scale = backlog_page_bytes(m, 100);
     if (share < t->share) {
         letter_threshold_restart(m);
@@ -75,7 +75,7 @@ bool letter_threshold_review(struct machine *m, uint64_t now_ms)
     uint64_t kept =
         max_u64(stays ? before : used, min_u64(used, review_heads(m, used)));
     t->page_bytes = max_u64(t->share, kept);
-    bool is_high = t->page_bytes > percent_of_bound(m, SPARED_PERCENT_MAX);
+    bool is_high = t->page_bytes > percent_of_bound(m, SPARED_PERCENT_MAX(m));
     if (is_high && !t->is_high) {
         t->inherited_bytes = letters_disk_bytes(m);
     }
@@ -95,7 +95,7 @@ void letter_threshold_limit_growth(struct machine *m)
     if (growth > 0) {
         uint64_t without = saturating_sub(quota_disk_use(m->quotas),
                                           backlog_page_bytes(m, growth));
-        uint64_t least = percent_of_bound(m, SPARED_PERCENT_MAX);
+        uint64_t least = percent_of_bound(m, SPARED_PERCENT_MAX(m));
         t->page_bytes = min_u64(t->page_bytes, max_u64(without, least));
     }
 }
@@ -104,7 +104,7 @@ void letter_threshold_spare(struct machine *m, uint64_t growth_bytes)
 {
     struct letter_threshold *t = &m->letter_threshold;
     uint64_t max = min_u64(quota_disk_use(m->quotas),
-                           percent_of_bound(m, SPARED_PERCENT_MAX));
+                           percent_of_bound(m, SPARED_PERCENT_MAX(m)));
     if (t->page_bytes != 0 && t->page_bytes < max) {
         t->page_bytes += min_u64(growth_bytes, max - t->page_bytes);
     }

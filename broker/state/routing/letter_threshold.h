@@ -1,5 +1,5 @@
 /* The size of all lanes together, in bytes of pages, beyond which the leader
- * trims dead letters. It is normally LETTERS_DISK_SHARE percent of
+ * trims dead letters. It is normally letters_trim_percent() of
  * queue_disk_max.
  *
  * A bound that an operator has lowered deletes nothing at once: the threshold

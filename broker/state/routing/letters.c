@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/saturating.h"
 #include "broker/mqtt/levels.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
@@ -30,6 +31,11 @@
 /* $misaddressed as a whole may have so many times the limit of one login. Its
  * part of the disk stays within LETTERS_DISK_FLOOR. */
 #define FULL_LOGINS_MAX 4U
+/* Percentages of queue_disk_max, from DISK_SHARES_LEVEL on. */
+#define TRIM_PERCENT  75U
+#define FLOOR_PERCENT 25U
+static_assert(TRIM_PERCENT + 5 < BACKLOG_SKIP_PERCENT,
+              "dead letters give way before all sessions miss messages");
 
 const char *letter_reason_name(enum letter_reason reason)
 {
@@ -196,7 +202,6 @@ void letters_keep(struct machine *m, struct bytes name,
     struct group *g = groups_named(m->groups, name);
     if (g != NULL) {
         charge_list(m, lane, g->charge.holder);
-        moves_note_write(m, g, message_parts_size(&record.message));
     }
     lane_append(lane, &record);
     letter_flood_note(m, lane, letter->tenant,
@@ -248,8 +253,10 @@ static struct share_policy policy_of(const struct machine *m,
         bool ages = machine_level(m) < NO_AGE_LIMIT_LEVEL ||
                     !bytes_equal_str(buf_bytes(&lane->name), LETTERS_UNMATCHED);
         policy.dead_letter_max_age_s = ages ? LETTERS_UNMATCHED_AGE_S : 0;
-        policy.dead_letter_max_bytes = groupless_max_bytes(
-            m->limits.queue_disk_max, buf_bytes(&lane->name));
+        policy.dead_letter_max_bytes =
+            ages ? groupless_max_bytes(m->limits.queue_disk_max,
+                                       buf_bytes(&lane->name))
+                 : 0;
     } else if (bridge_owns_letters(m, buf_bytes(&lane->name))) {
         policy.dead_letter_max_age_s = 0; /* only the disk bounds them */
         policy.dead_letter_max_bytes = 0;
@@ -275,6 +282,25 @@ static uint64_t pages_of(const struct machine *m, const struct lane *lane)
     return backlog_page_bytes(m, lane_disk_bytes(lane));
 }
 
+unsigned letters_trim_percent(const struct machine *m)
+{
+    return machine_level(m) >= DISK_SHARES_LEVEL ? TRIM_PERCENT
+                                                 : LETTERS_DISK_SHARE;
+}
+
+unsigned letters_floor_percent(const struct machine *m)
+{
+    return machine_level(m) >= DISK_SHARES_LEVEL ? FLOOR_PERCENT
+                                                 : LETTERS_DISK_FLOOR;
+}
+
+bool letters_may_be_trimmed(const struct machine *m, const struct lane *lane)
+{
+    const struct group *g = groups_named(m->groups, buf_bytes(&lane->name));
+    return machine_level(m) < DISK_SHARES_LEVEL || g == NULL ||
+           !admission_group_refuses(m, g);
+}
+
 static bool is_spared(const struct machine *m, const struct lane *lane)
 {
     const struct quotas *q = m->quotas;
@@ -287,6 +313,26 @@ static bool is_spared(const struct machine *m, const struct lane *lane)
     return quota_is_shared(q) &&
            (use <= quota_percent(q->max[QUOTA_BACKLOG], LETTERS_DISK_SPARED) ||
             quota_disk_spares(q, tenant, LETTERS_DISK_SHARE));
+}
+
+/* In the order in which lists are trimmed. */
+enum list_rank { RANK_LEFTOVER, RANK_ORDINARY, RANK_SPARED, RANK_KEPT };
+
+static enum list_rank rank_of(const struct machine *m, const struct lane *lane)
+{
+    if (!letters_may_be_trimmed(m, lane)) {
+        return RANK_KEPT;
+    }
+    if (is_spared(m, lane)) {
+        return RANK_SPARED;
+    }
+    struct bytes name = buf_bytes(&lane->name);
+    const struct group *g = groups_named(m->groups, name);
+    bool is_leftover = g != NULL ? group_is_leftover(g)
+                                 : !letters_are_groupless(name) &&
+                                       !bridge_owns_letters(m, name);
+    return is_leftover && machine_level(m) >= DISK_SHARES_LEVEL ? RANK_LEFTOVER
+                                                                : RANK_ORDINARY;
 }
 
 /* The highest cap on each size at which their sum is within `allowed`. It is
@@ -310,21 +356,28 @@ static uint64_t fair_cap(const uint64_t *sizes, size_t count, uint64_t allowed)
     return low;
 }
 
-/* Returns the cap for the spared lanes, or for the others, and wakes those
- * above it. Lowers *excess by the space that this frees. */
-static uint64_t share_space(struct machine *m, bool spared, uint64_t *excess)
+/* Returns the cap for the lists of this rank, and wakes those above it. Lowers
+ * *excess by the space that this frees. */
+static uint64_t share_space(struct machine *m, enum list_rank rank,
+                            uint64_t *excess)
 {
     size_t count = lanes_named_count(m->lanes);
     uint64_t *sizes = mem_zalloc(count, sizeof *sizes);
-    uint64_t total = 0;
+    uint64_t totals[RANK_KEPT + 1] = {0};
     struct ordered_pos pos = ordered_first();
     for (size_t i = 0; i < count; i++) {
         const struct lane *lane = lanes_named_next(m->lanes, &pos);
-        sizes[i] = is_spared(m, lane) == spared ? pages_of(m, lane) : 0;
-        total += sizes[i];
+        enum list_rank own = rank_of(m, lane);
+        sizes[i] = own == rank ? pages_of(m, lane) : 0;
+        totals[own] += pages_of(m, lane);
     }
-    uint64_t least = m->limits.queue_disk_max / 100 *
-                     (spared ? LETTERS_DISK_SPARED : LETTERS_DISK_FLOOR);
+    uint64_t total = totals[rank];
+    uint64_t least =
+        m->limits.queue_disk_max / 100 *
+        (rank == RANK_SPARED ? LETTERS_DISK_SPARED : letters_floor_percent(m));
+    if (rank == RANK_LEFTOVER) { /* it shares the floor of the next rank */
+        least = saturating_sub(least, totals[RANK_ORDINARY]);
+    }
     uint64_t allowed = total > least + *excess ? total - *excess : least;
     uint64_t cap = total > 0 ? fair_cap(sizes, count, allowed) : 0;
     *excess -= quota_left(total, allowed);
@@ -350,15 +403,19 @@ void letters_review_space(struct machine *m, uint64_t now_ms)
     letter_threshold_limit_growth(m);
     uint64_t excess = letter_threshold_excess(m);
     bool trims = excess > 0;
-    m->letters_cap = trims ? share_space(m, false, &excess) : 0;
-    m->spared_letters_cap = trims ? share_space(m, true, &excess) : 0;
+    static_assert(sizeof m->letters_caps == RANK_KEPT * sizeof(uint64_t),
+                  "a cap for each rank");
+    for (enum list_rank rank = 0; rank < RANK_KEPT; rank++) {
+        m->letters_caps[rank] = trims ? share_space(m, rank, &excess) : 0;
+    }
 }
 
 static uint64_t excess_of_space(const struct machine *m,
                                 const struct lane *lane)
 {
     uint64_t pages = pages_of(m, lane);
-    uint64_t cap = is_spared(m, lane) ? m->spared_letters_cap : m->letters_cap;
+    enum list_rank rank = rank_of(m, lane);
+    uint64_t cap = rank < RANK_KEPT ? m->letters_caps[rank] : 0;
     if (cap == 0 || pages <= cap || letter_threshold_excess(m) == 0) {
         return 0;
     }
@@ -382,11 +439,17 @@ uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
 
 uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max)
 {
-    uint64_t total = backlog_page_bytes(m, letters_disk_bytes(m));
+    uint64_t total = 0;
+    struct ordered_pos pos = ordered_first();
+    for (size_t left = lanes_named_count(m->lanes); left > 0; left--) {
+        const struct lane *list = lanes_named_next(m->lanes, &pos);
+        total += letters_may_be_trimmed(m, list) ? pages_of(m, list) : 0;
+    }
     uint64_t percent = disk_max / 100;
-    uint64_t by_space = min_u64(
-        saturating_sub(quota_disk_use(m->quotas), percent * LETTERS_DISK_SHARE),
-        saturating_sub(total, percent * LETTERS_DISK_FLOOR));
+    uint64_t by_space =
+        min_u64(saturating_sub(quota_disk_use(m->quotas),
+                               percent * letters_trim_percent(m)),
+                saturating_sub(total, percent * letters_floor_percent(m)));
     struct bytes name = bytes_str(LETTERS_MISADDRESSED);
     const struct lane *lane = lanes_find(m->lanes, name);
     uint64_t max = groupless_max_bytes(disk_max, name);
@@ -401,6 +464,13 @@ struct letter_ageing letters_ageing(const struct machine *m,
                                     const struct lane *lane)
 {
     const struct share_policy policy = policy_of(m, lane);
+    const struct group *g = groups_named(m->groups, buf_bytes(&lane->name));
+    if (machine_level(m) >= DISK_SHARES_LEVEL && g != NULL &&
+        !policy.declared && (policy.named & SHARE_LETTER_AGE) == 0 &&
+        admission_nears_share(m, g)) {
+        return (struct letter_ageing){SHARE_DEAD_LETTER_AGE_S * UINT64_C(1000),
+                                      false};
+    }
     bool by_default =
         policy.durable_by_default && (policy.named & SHARE_LETTER_AGE) == 0;
     uint64_t age_s =

@@ -6,11 +6,13 @@
  * under LETTERS_MISADDRESSED. A replay publishes those again; see
  * refused_letters.h for the exceptions.
  *
- * The group's policy bounds their age and bytes; the oldest go first. So does
- * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
- * it, the largest lanes of dead letters are trimmed, but all of them together
- * keep LETTERS_DISK_FLOOR percent. In a shared cluster, the tenants that are
- * small, or well within their share, keep LETTERS_DISK_SPARED percent besides.
+ * The group's policy bounds their age and bytes; the oldest go first. A queue
+ * that refuses its publishers (model/admission.h) loses none for space, but an
+ * undeclared one gives up the old ones as it nears its share. The other lists
+ * are trimmed while all lanes together exceed letters_trim_percent() of
+ * queue_disk_max: those of leftover groups first, and then the largest. They
+ * keep letters_floor_percent() together. In a shared cluster, the tenants that
+ * are small, or well within their share, keep LETTERS_DISK_SPARED besides.
  * COMMAND_LETTERS records a request to replay or delete some, and the leader
  * carries it out with REFILL commands. From level 3 on, a replay ends at the
  * first letter for which its group has no room. That letter and the rest keep
@@ -77,6 +79,10 @@ bool letter_decode(struct letter *out, uint32_t lane,
                    const struct lane_item *item);
 /* The estimated size of all dead letters. Linear in the number of lists. */
 uint64_t letters_disk_bytes(const struct machine *m);
+unsigned letters_trim_percent(const struct machine *m);
+unsigned letters_floor_percent(const struct machine *m);
+/* Can this named lane lose letters because queue_disk_max is short? */
+bool letters_may_be_trimmed(const struct machine *m, const struct lane *lane);
 /* Bytes of dead letters that could be deleted if this were queue_disk_max.
  * Linear in the number of lists. */
 uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max);

@@ -22,18 +22,26 @@ static const struct result_footprint retained = {.added = KIB(64),
 static struct shortage_ledger ledger;
 static struct shortage_facts facts;
 
-/* Results may take 8 MiB of either resource. */
-static void run_short(enum shortage_resource resource)
+/* Results may take 8 MiB of memory. */
+static void lack_memory(void)
 {
     ledger = (struct shortage_ledger){0};
-    facts = (struct shortage_facts){.stored = {MIB(100), MIB(100)},
+    facts = (struct shortage_facts){.lacks_memory = true,
+                                    .stored = MIB(100),
+                                    .resident = MIB(100),
                                     .is_local = true,
                                     .nodes = 1,
-                                    .disk_available = MIB(64),
-                                    .disk_reserve = MIB(64),
                                     .memory_used = MIB(470),
                                     .memory_limit = MIB(512)};
-    facts.lacks[resource] = true;
+}
+
+/* The floor of payments is 32 MiB. */
+static void lack_disk(uint64_t budget)
+{
+    lack_memory();
+    facts.lacks_memory = false;
+    facts.lacks_disk = true;
+    facts.disk = disk_budget_of(budget, MIB(64), MIB(200));
 }
 
 /* How many such messages are admitted while none of them is applied. */
@@ -54,45 +62,44 @@ static unsigned results(const struct result_footprint *result)
     return admitted(CLASS_RESULT, result);
 }
 
-static void apply(enum shortage_resource resource)
+static void apply(void)
 {
-    facts.stored[resource] += facts.unapplied;
+    facts.stored += facts.unapplied;
+    facts.resident += facts.unapplied;
     facts.unapplied = 0;
     ledger.newly_drawn = 0;
 }
 
-Test(shortage, freed_space_refills_the_allowance_up_to_its_bound)
+Test(shortage, freed_memory_refills_the_allowance_up_to_its_bound)
 {
-    for (enum shortage_resource i = 0; i < SHORTAGE_RESOURCES; i++) {
-        run_short(i);
-        cr_assert_eq(admitted(CLASS_ORDINARY, NULL), 0);
-        cr_assert_eq(results(&larger), 64);
-        apply(i);
-        cr_assert_eq(results(&larger), 0);
-        facts.stored[i] -= MIB(1);
-        cr_assert_eq(results(&larger), 16);
-        apply(i);
-        cr_assert_eq(facts.stored[i], MIB(104));
-    }
+    lack_memory();
+    cr_assert_eq(admitted(CLASS_ORDINARY, NULL), 0);
+    cr_assert_eq(results(&larger), 64);
+    apply();
+    cr_assert_eq(results(&larger), 0);
+    facts.resident -= MIB(1);
+    cr_assert_eq(results(&larger), 16);
+    apply();
+    cr_assert_eq(facts.resident, MIB(104));
 }
 
 Test(shortage, waiting_payments_do_not_hide_that_results_were_consumed)
 {
-    run_short(SHORTAGE_DISK);
+    lack_memory();
     cr_assert_eq(results(&awaited), 64);
-    apply(SHORTAGE_DISK);
+    apply();
     shortage_note_payment(&ledger, MIB(10));
-    facts.stored[SHORTAGE_DISK] += MIB(10);
+    facts.resident += MIB(10);
     cr_assert_eq(results(&awaited), 0);
-    facts.stored[SHORTAGE_DISK] -= MIB(4);
+    facts.resident -= MIB(4);
     cr_assert_eq(results(&awaited), 64);
 }
 
 Test(shortage, results_that_pile_up_gain_nothing_from_consumed_payments)
 {
-    run_short(SHORTAGE_DISK);
+    lack_memory();
     cr_assert_eq(results(&awaited), 64);
-    apply(SHORTAGE_DISK);
+    apply();
     shortage_note_payment(&ledger, MIB(10));
     cr_assert_eq(results(&larger), 0);
     const struct shortage_message for_an_empty_queue = {.kind = CLASS_RESULT,
@@ -103,7 +110,7 @@ Test(shortage, results_that_pile_up_gain_nothing_from_consumed_payments)
 
 Test(shortage, larger_results_leave_room_for_smaller_ones_and_for_payments)
 {
-    run_short(SHORTAGE_DISK);
+    lack_memory();
     facts.is_local = false;
     cr_assert_eq(results(&larger), 32);
     cr_assert_eq(results(&shared), 32);
@@ -111,42 +118,50 @@ Test(shortage, larger_results_leave_room_for_smaller_ones_and_for_payments)
     cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 128);
 }
 
-/* Applies the payments in flight, which are stored and in memory. */
-static void apply_payments(void)
-{
-    facts.stored[SHORTAGE_MEMORY] += facts.unapplied;
-    apply(SHORTAGE_DISK);
-}
-
 Test(shortage, consumed_payments_refill_their_allowance_up_to_its_bound)
 {
-    for (enum shortage_resource i = 0; i < SHORTAGE_RESOURCES; i++) {
-        run_short(i);
-        facts.is_local = false;
-        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 128);
-        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 0);
-        apply_payments();
-        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 0);
-        facts.stored[SHORTAGE_DISK] -= MIB(2);
-        facts.stored[SHORTAGE_MEMORY] -= MIB(2);
-        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 32);
-        apply_payments();
-        cr_assert_eq(facts.stored[i], MIB(108));
+    lack_memory();
+    facts.is_local = false;
+    cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 128);
+    apply();
+    cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 0);
+    facts.stored -= MIB(2);
+    facts.resident -= MIB(2);
+    cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 32);
+}
+
+Test(shortage, results_in_flight_stop_at_their_floor)
+{
+    lack_disk(MIB(52));
+    cr_assert_eq(admitted(CLASS_ORDINARY, NULL), 0);
+    cr_assert_eq(results(&larger), 64);
+    cr_assert_eq(results(&smaller), MANY);
+    cr_assert_gt(admitted(CLASS_PAYMENT, NULL), 0);
+}
+
+Test(shortage, a_payment_passes_whenever_a_time_out_can_fire)
+{
+    for (uint64_t budget = MIB(1); budget < MIB(64); budget += KIB(100)) {
+        lack_disk(budget);
+        const struct shortage_message payment = {.kind = CLASS_PAYMENT,
+                                                 .size = MIB(16)};
+        cr_assert(disk_budget_spare(facts.disk, DISK_TIMEOUT) == 0 ||
+                  shortage_admits_message(&ledger, &facts, &payment));
     }
 }
 
-Test(shortage, results_go_on_when_payments_have_used_their_half)
+Test(shortage, results_go_on_when_payments_have_reached_their_floor)
 {
-    run_short(SHORTAGE_DISK);
-    facts.disk_available = MIB(32);
+    lack_disk(MIB(32));
     cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 0);
     cr_assert_eq(admitted(CLASS_PAYMENT, &smaller), MANY);
-    cr_assert_eq(results(&larger), 32);
+    cr_assert_eq(results(&larger), 0);
+    cr_assert_eq(results(&awaited), 128);
 }
 
 Test(shortage, nodes_share_the_allowance_but_one_result_may_take_more)
 {
-    run_short(SHORTAGE_DISK);
+    lack_memory();
     facts.nodes = 4;
     cr_assert_eq(results(&(struct result_footprint){.added = MIB(5)}), 0);
     cr_assert_eq(results(&(struct result_footprint){.added = MIB(2)}), 1);
@@ -157,8 +172,8 @@ Test(shortage, nodes_share_the_allowance_but_one_result_may_take_more)
 
 Test(shortage, a_backlog_on_disk_cannot_turn_into_retained_messages_in_memory)
 {
-    run_short(SHORTAGE_DISK);
+    lack_disk(MIB(32));
     cr_assert_eq(results(&retained), MANY);
-    facts.lacks[SHORTAGE_MEMORY] = true;
+    facts.lacks_memory = true;
     cr_assert_eq(results(&retained), 128);
 }

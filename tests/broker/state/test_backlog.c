@@ -587,7 +587,7 @@ Test(backlog, abandoned_sessions_leave_disk_space_to_declared_groups)
     absent("long", "long");
     absent("short", "short");
     cr_assert(fill("long").routed);
-    cr_assert_eq(disk_percent(), 70);
+    cr_assert_eq(disk_percent(), HAS_LEVEL(DISK_SHARES_LEVEL) ? 85 : 70);
     cr_assert(fill("short").routed);
     cr_assert_eq(disk_percent(), 85);
     struct machine_result refused = fill("t");

@@ -1,10 +1,12 @@
 /* queue_disk_max in real pages, and the share of dead letters in it. */
 #include "broker/mqtt/levels.h"
-#include "broker/state/model/backlog_outlook.h"
 #include "broker/state/routing/letter_threshold.h"
 #include "tests/broker/state/queue_world.h"
 
 #define SESSIONS 20u
+/* A policy whose dead letters are trimmed, and the percentage for that. */
+#define TRIMMED (is_current_run() ? "linger_s=60" : "declared=true")
+#define MARK    letters_trim_percent(f->m[1])
 
 TestSuite(disk_bound, .init = world_open, .fini = world_close);
 
@@ -135,16 +137,17 @@ static void start_rejecting(const char *policy)
 
 Test(disk_bound, the_oldest_dead_letters_go_at_their_share)
 {
-    start_rejecting("declared=true");
+    start_rejecting(TRIMMED);
     reject_jobs(1, 2000);
-    cr_assert(disk_percent() >= 55 && disk_percent() <= LETTERS_DISK_SHARE);
+    cr_assert(disk_percent() >= MARK - 5 && disk_percent() <= MARK);
     cr_assert_lt(read_letters(GROUP), 1000);
     cr_assert(jobs[1].letters == 0 && jobs[2000].letters == 1);
 }
 
 Test(disk_bound, dead_letters_give_way_to_backlogs_down_to_their_floor)
 {
-    start_rejecting("declared=true");
+    ONLY_BELOW(DISK_SHARES_LEVEL);
+    start_rejecting(TRIMMED);
     reject_jobs(1, 1000);
     unsigned before = read_letters(GROUP);
     set_number("queue_head_max", 1);
@@ -160,7 +163,7 @@ Test(disk_bound, dead_letters_give_way_to_backlogs_down_to_their_floor)
 
 Test(disk_bound, dead_letters_give_way_to_a_burst)
 {
-    start_rejecting("declared=true");
+    start_rejecting(TRIMMED);
     reject_jobs(1, 1000);
     set_number("queue_head_max", 1);
     (void)fixture_setting(f, "shared_group/other/burst", "declared=true");
@@ -170,7 +173,7 @@ Test(disk_bound, dead_letters_give_way_to_a_burst)
         f->at.stamp_ms += 2;
         settle();
     }
-    cr_assert_lt(disk_percent(), 70);
+    cr_assert_lt(disk_percent(), MARK + 10);
 }
 
 /* In each of `count` groups, a message to "old" becomes a dead letter. */
@@ -199,34 +202,37 @@ static void fill_lists(int size, unsigned percent)
  * bound with a session's backlog. */
 static void expect_trimming_within(unsigned rounds, int size)
 {
-    fill_lists(size, LETTERS_DISK_SHARE - 4);
+    fill_lists(size, MARK - 4);
     (void)lanes_step(machine_lanes(f->m[1]));
     fixture_store(f, 1);
     (void)lanes_step(machine_lanes(f->m[1]));
     abandon("offline");
-    while (disk_percent() < LETTERS_DISK_SHARE + 5) {
+    while (disk_percent() < MARK + 5) {
         cr_assert_eq(publish_sized("offline", size), REASON_SUCCESS);
     }
     for (unsigned i = 0; i < rounds; i++) {
         cr_assert(fixture_refill_once(f));
     }
-    cr_assert_leq(disk_percent(), LETTERS_DISK_SHARE, "%u %%", disk_percent());
+    cr_assert_leq(disk_percent(), MARK, "%u %%", disk_percent());
 }
 
 Test(disk_bound, one_round_trims_many_lists_of_large_letters)
 {
+    ONLY_BELOW(DISK_SHARES_LEVEL);
     declare_lists(20, 16000000);
     expect_trimming_within(1, 16000);
 }
 
 Test(disk_bound, one_round_trims_many_long_lists)
 {
+    ONLY_BELOW(DISK_SHARES_LEVEL);
     declare_lists(20, 1500000);
     expect_trimming_within(1, 10);
 }
 
 Test(disk_bound, two_rounds_trim_letters_far_below_the_mean_size)
 {
+    ONLY_BELOW(DISK_SHARES_LEVEL);
     declare_lists(1, 1500000);
     fill_lists(10, 8);
     expect_trimming_within(2, 16000);
@@ -234,7 +240,7 @@ Test(disk_bound, two_rounds_trim_letters_far_below_the_mean_size)
 
 Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
 {
-    start_rejecting("declared=true");
+    start_rejecting(TRIMMED);
     reject_jobs(1, 200);
     set_number("queue_disk_max", 1000);
     pass_seconds(5);
@@ -247,7 +253,7 @@ Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
 Test(disk_bound, the_measurements_after_a_fall_delete_no_dead_letter)
 {
     f->at.level = MACHINE_LEVEL_MAX;
-    start_rejecting("declared=true");
+    start_rejecting("linger_s=60");
     reject_jobs(1, 200);
     set_number("queue_disk_max", 1000);
     pass_seconds(1);
@@ -262,11 +268,12 @@ Test(disk_bound, the_measurements_after_a_fall_delete_no_dead_letter)
 
 Test(disk_bound, a_bound_that_falls_keeps_the_dead_letters_at_their_floor)
 {
-    start_rejecting("declared=true");
+    ONLY_BELOW(DISK_SHARES_LEVEL);
+    start_rejecting(TRIMMED);
     reject_jobs(1, 1000);
     set_number("queue_head_max", 1);
     abandon("offline");
-    while (disk_percent() < LETTERS_DISK_SHARE + 5) {
+    while (disk_percent() < MARK + 5) {
         cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
         pass_seconds(1);
     }
@@ -278,7 +285,7 @@ Test(disk_bound, a_bound_that_falls_keeps_the_dead_letters_at_their_floor)
 
 Test(disk_bound, a_bound_that_falls_forgets_the_caps_of_earlier_trimming)
 {
-    start_rejecting("declared=true");
+    start_rejecting(TRIMMED);
     set_number("queue_disk_max", 10000);
     reject_jobs(1, 200);
     set_number("queue_disk_max", 100000);
@@ -294,18 +301,18 @@ Test(disk_bound, both_bounds_can_fall_together)
 {
     f->at.level = MACHINE_LEVEL_MAX;
     set_number("queue_memory_max", 30000);
-    start_rejecting("declared=true");
+    start_rejecting("linger_s=60");
     reject_jobs(1, 500);
     abandon("offline");
     for (unsigned n = 0; n < 10; n++) {
         cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
     }
     pass_seconds(1);
-    set_number("queue_disk_max", 70000);
+    set_number("queue_disk_max", 60000);
     set_number("queue_memory_max", 1000);
     pass_seconds(1);
     shelve("offline");
-    cr_assert_gt(disk_percent(), BACKLOG_UNUSED_PERCENT);
+    cr_assert_gt(disk_percent(), MARK + 10);
     pass_seconds(5);
     cr_assert_eq(read_letters(GROUP), 500);
 }
@@ -313,22 +320,22 @@ Test(disk_bound, both_bounds_can_fall_together)
 Test(disk_bound, pages_that_grow_later_displace_dead_letters)
 {
     f->at.level = MACHINE_LEVEL_MAX;
-    start_rejecting("declared=true");
+    start_rejecting("linger_s=60");
     reject_jobs(1, 100);
     set_number("queue_disk_max", 90000);
     reject_jobs(101, 1000);
     pass_seconds(300);
     set_number("queue_disk_scale", 135);
     pass_seconds(5);
-    cr_assert_leq(disk_percent(), LETTERS_DISK_SHARE);
+    cr_assert_leq(disk_percent(), MARK);
 }
 
 /* The dead letters take a little less than their share. */
 static unsigned approach_the_share(void)
 {
-    start_rejecting("declared=true");
+    start_rejecting(TRIMMED);
     unsigned count = 0;
-    while (disk_percent() < LETTERS_DISK_SHARE - 1) {
+    while (disk_percent() < MARK - 1) {
         count++;
         reject_jobs(count, count);
     }
@@ -354,9 +361,9 @@ Test(disk_bound, a_shortage_spares_dead_letters_but_not_at_a_sessions_cost)
     unsigned more = count / 15;
     reject_in_shortage(count + 1, count + more);
     cr_assert_eq(read_letters(GROUP), count + more);
-    cr_assert_gt(disk_percent(), LETTERS_DISK_SHARE + 1);
+    cr_assert_gt(disk_percent(), MARK + 1);
     reject_in_shortage(count + more + 1, 2 * count);
-    cr_assert_lt(disk_percent(), BACKLOG_UNUSED_PERCENT - 3);
+    cr_assert_lt(disk_percent(), MARK + 7);
 }
 
 /* Returns how many dead letters are deleted when so many messages of 1 % of the
@@ -369,9 +376,9 @@ static unsigned cost_of_shelving(unsigned messages)
     for (unsigned n = 0; n < messages; n++) {
         cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
     }
-    cr_assert_lt(disk_percent(), LETTERS_DISK_SHARE);
+    cr_assert_lt(disk_percent(), MARK);
     shelve("offline");
-    cr_assert_gt(disk_percent(), LETTERS_DISK_SHARE);
+    cr_assert_gt(disk_percent(), MARK);
     pass_seconds(5);
     return count - read_letters(GROUP);
 }
@@ -384,19 +391,19 @@ Test(disk_bound, messages_that_move_to_disk_displace_no_dead_letter)
 Test(disk_bound, dead_letters_give_way_to_them_before_sessions_miss_messages)
 {
     cr_assert_gt(cost_of_shelving(20), 0);
-    cr_assert_lt(disk_percent(), BACKLOG_UNUSED_PERCENT - 3);
+    cr_assert_lt(disk_percent(), MARK + 7);
 }
 
 Test(disk_bound, a_group_with_few_dead_letters_keeps_them)
 {
-    start_rejecting("declared=true");
+    start_rejecting(TRIMMED);
     for (unsigned job = 1; job <= 10; job++) {
         (void)publish_job(job, "nowhere", 1, 5);
     }
     pass_seconds(1);
     cr_assert_eq(read_letters(LETTERS_UNMATCHED), 10);
     reject_jobs(11, 2000);
-    cr_assert_leq(disk_percent(), LETTERS_DISK_SHARE);
+    cr_assert_leq(disk_percent(), MARK);
     cr_assert_eq(read_letters(LETTERS_UNMATCHED), 10);
 }
 

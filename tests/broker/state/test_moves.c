@@ -1,4 +1,4 @@
-/* The leader limits the refills that only move jobs between lanes. */
+/* The leader limits the refills by the disk budget. */
 #include "tests/broker/state/side_world.h"
 
 #include "broker/state/model/moves.h"
@@ -6,6 +6,7 @@
 #define JOBS      200U
 #define JOB_BYTES 1000U
 #define HEAD      UINT64_C(4)
+#define FULL      ((struct moves){.round_bytes = 1, .failures_wait = true})
 
 TestSuite(moves, .init = side_world_open, .fini = world_close);
 
@@ -17,9 +18,9 @@ static void fill(const char *policy)
     settle();
 }
 
-static void allow_jobs(uint64_t count)
+static void limit(struct moves limits)
 {
-    moves_allow(f->m[1], count * JOB_BYTES);
+    moves_limit(f->m[1], limits);
     settle();
 }
 
@@ -34,32 +35,44 @@ static void start_failing_consumer(void)
 static size_t hold_failing_queue(void)
 {
     fill("declared=true");
-    moves_hold_letters(f->m[1], 0);
+    limit(FULL);
     start_failing_consumer();
     size_t letters = read_letters(GROUP);
     cr_assert(letters > 0 && letters <= 3 * HEAD, "%zu", letters);
     return letters;
 }
 
-Test(moves, each_allowance_makes_only_so_many_dead_letters)
+Test(moves, deliveries_wait_for_the_budget)
 {
     fill("declared=true");
-    allow_jobs(20);
-    start_failing_consumer();
-    size_t letters = read_letters(GROUP);
-    cr_assert(letters >= 15 && letters <= 20 + 3 * HEAD, "%zu", letters);
-    allow_jobs(20);
-    cr_assert_geq(read_letters(GROUP), letters + 15);
-    cr_assert_leq(read_letters(GROUP), letters + 20);
-    allow_jobs(UINT32_MAX);
-    cr_assert_eq(read_letters(GROUP), JOBS);
+    limit((struct moves){.deliveries_wait = true});
+    join(0, 1, false);
+    settle();
+    cr_assert_geq(group_waiting(the_group()), JOBS - HEAD);
+    limit((struct moves){0});
+    expect_acknowledged(0, JOBS - 1);
+}
+
+static enum answer reject_every_third(unsigned job)
+{
+    return job % 3 == 2 ? ANSWER_REJECT : ANSWER_ACK;
+}
+
+Test(moves, a_queue_that_frees_space_is_not_held_for_some_failures)
+{
+    fill("declared=true");
+    limit(FULL);
+    consumers[0].answer = reject_every_third;
+    join(0, 1, false);
+    settle();
+    cr_assert_eq(group_waiting(the_group()), 0);
+    cr_assert_eq(read_letters(GROUP), JOBS / 3);
 }
 
 Test(moves, a_working_consumer_is_not_limited)
 {
     fill("declared=true");
-    moves_hold_letters(f->m[1], 0);
-    allow_jobs(1);
+    limit(FULL);
     join(0, 1, false);
     settle();
     expect_acknowledged(0, JOBS - 1);
@@ -101,47 +114,32 @@ Test(moves, a_held_queue_goes_on_when_its_letters_are_deleted)
 Test(moves, a_held_queue_goes_on_when_the_hold_ends)
 {
     (void)hold_failing_queue();
-    moves_hold_letters(f->m[1], UINT64_MAX);
-    settle();
+    limit((struct moves){0});
     cr_assert_eq(read_letters(GROUP), JOBS);
 }
 
-Test(moves, a_paced_replay_loses_no_letter)
+Test(moves, a_waiting_replay_loses_no_letter)
 {
     fill("declared=true");
     start_failing_consumer();
     leave(0);
-    moves_hold_letters(f->m[1], 0);
-    allow_jobs(20);
+    limit((struct moves){.replays_wait = true});
     struct machine_result request = request_letters(GROUP, true, 0);
     settle();
     cr_assert(outcome_of(GROUP, request).pending);
-    cr_assert_geq(read_letters(GROUP), JOBS - 20);
+    cr_assert_eq(read_letters(GROUP), JOBS);
     set_policy("declared=true dead_letter_max_bytes=1000");
     settle();
-    allow_jobs(UINT32_MAX);
-    cr_assert_eq(outcome_of(GROUP, request).done, JOBS);
-}
-
-Test(moves, a_replay_may_use_what_other_movers_leave)
-{
-    fill("declared=true");
-    start_failing_consumer();
-    leave(0);
-    allow_jobs(JOBS * 3 / 2);
-    moves_note_write(
-        f->m[1], groups_named(machine_groups(f->m[1]), bytes_str(GROUP)), 1);
-    struct machine_result request = request_letters(GROUP, true, 0);
-    settle();
+    limit((struct moves){0});
     cr_assert_eq(outcome_of(GROUP, request).done, JOBS);
 }
 
 Test(moves, a_deletion_is_not_limited)
 {
     fill("declared=true");
-    allow_jobs(100);
     start_failing_consumer();
     leave(0);
+    limit((struct moves){.replays_wait = true, .deliveries_wait = true});
     cr_assert_gt(read_letters(GROUP), 0);
     (void)request_letters(GROUP, false, 0);
     settle();

@@ -54,15 +54,15 @@ Test(resources, the_leader_learns_at_once_that_a_node_is_busy)
     cr_assert_eq(s->busy, 0);
 }
 
-Test(resources, scarce_space_counts_only_on_nodes_that_cause_a_refusal)
+Test(resources, every_node_learns_the_budget_that_a_majority_has)
 {
-    const struct resource_summary *s = core_resources(nodes[leader_id()].core);
-    const struct resource_report scarce = {.disk_low = true,
-                                           .disk_scarce = true};
-    report(follower_id(), scarce);
-    cr_assert_eq(s->disk_scarce, 0);
-    report(leader_id(), (struct resource_report){.disk_low = true});
-    cr_assert_eq(s->disk_scarce, CLUSTER_NODE_BIT(follower_id()));
+    report(1, (struct resource_report){.disk_budget = 10});
+    cr_assert_eq(core_resources(nodes[1].core)->disk_budget, 0, "unknown");
+    report(2, (struct resource_report){.disk_budget = 30});
+    report(3, (struct resource_report){.disk_budget = 20});
+    for (uint64_t id = 1; id <= NODES; id++) {
+        cr_assert_eq(core_resources(nodes[id].core)->disk_budget, 20);
+    }
 }
 
 Test(resources, one_node_that_is_low_on_memory_refuses_everywhere)

@@ -3,8 +3,10 @@
  * not fit waits for space, as the product's writers do. */
 #include "tests/sim/hardware/hardware.h"
 
+#include "base/saturating.h"
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/model/backlog.h"
+#include "storage/journal.h"
 
 /* A write notices a change of the disk's rate or space after this long. */
 #define POLL_US    50000u
@@ -23,6 +25,35 @@ static uint64_t max(uint64_t a, uint64_t b)
 
 /* ---- space */
 
+static uint64_t free_bytes(const struct hardware *h)
+{
+    return saturating_sub(h->spec.disk_size, h->state_blocks + h->log_blocks +
+                                                 h->ballast +
+                                                 h->spec.disk_foreign);
+}
+
+static void renew(struct hardware *h, uint64_t *blocks, uint64_t wanted)
+{
+    uint64_t missing = saturating_sub(wanted, *blocks);
+    uint64_t taken = min(missing, free_bytes(h));
+    uint64_t moved = min(missing - taken, h->ballast);
+    h->ballast -= moved;
+    *blocks += taken + moved;
+}
+
+void hardware_disk_set_aside(struct sim_node *n)
+{
+    struct hardware *h = n->hardware;
+    const struct space_verdict *v = &h->process.verdict;
+    bool grows = v->ballast > h->ballast;
+    h->ballast = min(h->ballast, v->ballast);
+    renew(h, &h->log_blocks, h->log_file + v->log_headroom);
+    renew(h, &h->state_blocks, h->state_file + v->state_headroom);
+    if (grows && v->ballast - h->ballast <= free_bytes(h)) {
+        h->ballast = v->ballast;
+    }
+}
+
 void hardware_disk_measure(struct sim_node *n, struct space_usage *out)
 {
     struct hardware *h = n->hardware;
@@ -30,17 +61,24 @@ void hardware_disk_measure(struct sim_node *n, struct space_usage *out)
     uint64_t log = n->disk.bytes;
     h->state_file = max(h->state_file, state);
     h->log_file = max(h->log_file, log);
-    uint64_t taken = h->state_file + h->log_file + h->spec.disk_foreign;
-    uint64_t size = h->spec.disk_size;
-    uint64_t left = size - min(taken, size);
+    uint64_t journals = h->spec.has_ballast ? 2 * JOURNAL_BYTES : 0;
+    h->state_blocks = max(h->state_blocks, h->state_file);
+    h->log_blocks = max(h->log_blocks, max(h->log_file, journals));
+    const struct space_store disk = {.disk_size = h->spec.disk_size,
+                                     .disk_free = free_bytes(h)};
     out->map_size = MAP_BYTES;
-    out->own = h->state_file + h->log_file;
-    out->state = (struct space_store){.disk_size = size,
-                                      .disk_free = left,
-                                      .file = h->state_file,
-                                      .used = state};
-    out->log = (struct space_store){
-        .disk_size = size, .disk_free = left, .file = h->log_file, .used = log};
+    out->ballast = h->ballast;
+    out->own = h->state_blocks + h->log_blocks + h->ballast;
+    out->contested = h->spec.has_ballast && h->spec.disk_foreign > 0 &&
+                     disk.disk_free < space_reserve(disk.disk_size) / 2;
+    out->state = disk;
+    out->state.file = h->state_file;
+    out->state.used = state;
+    out->state.allocated = h->state_blocks;
+    out->log = disk;
+    out->log.file = h->log_file;
+    out->log.used = log;
+    out->log.allocated = h->log_blocks;
 }
 
 static bool fits(struct sim_node *n, const struct hardware_write *w)
@@ -49,7 +87,7 @@ static bool fits(struct sim_node *n, const struct hardware_write *w)
     hardware_disk_measure(n, &usage);
     const struct space_store *store =
         w == &n->hardware->process.log_write ? &usage.log : &usage.state;
-    return w->bytes <= store->disk_free + store->file - store->used;
+    return w->bytes <= store->disk_free + store->allocated - store->used;
 }
 
 /* ---- time */

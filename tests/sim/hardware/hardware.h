@@ -28,6 +28,7 @@ struct hardware_spec {
     uint64_t disk_rate; /* 0: the disk hangs */
     uint64_t disk_size;
     uint64_t disk_foreign; /* used by other programs */
+    bool has_ballast;      /* and headroom; see storage/ballast.h */
     uint64_t memory_limit;
     uint64_t memory_fixed; /* in use, but not simulated: code, idle clients */
     uint64_t log_cache;    /* core_options.cache_bytes_max; 0: the default */
@@ -97,6 +98,7 @@ struct hardware {
     struct hardware_spec spec;
     uint64_t fault_until;          /* `spec` is degraded until then */
     uint64_t state_file, log_file; /* files never shrink */
+    uint64_t state_blocks, log_blocks, ballast; /* in bytes */
     struct hardware_process process;
 };
 
@@ -120,6 +122,8 @@ void hardware_checkpoint_step(struct sim_node *n, uint64_t log_bytes,
 void hardware_checkpoint_done(struct sim_node *n);
 void hardware_disk_advance(struct sim_node *n);
 void hardware_disk_measure(struct sim_node *n, struct space_usage *out);
+/* As ballast_resize(), with the last verdict. */
+void hardware_disk_set_aside(struct sim_node *n);
 
 /* ---- link.c */
 void hardware_link_connect(struct core_world *world);

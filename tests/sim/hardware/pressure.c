@@ -10,12 +10,17 @@ void hardware_pressure_step(struct sim_node *n, bool busy, bool behind)
 {
     struct hardware_process *p = &n->hardware->process;
     uint64_t now_ms = sim_boot_ms(n);
-    if (now_ms >= p->measure_ms) {
+    bool measures = now_ms >= p->measure_ms;
+    if (measures) {
         p->measure_ms = now_ms + MEASURE_MS;
         hardware_disk_measure(n, &p->usage);
     }
     p->usage.pending = core_bytes_since_checkpoint(n->core);
+    p->usage.log_full = p->log_write.no_space;
     p->verdict = space_assess(&p->usage, p->verdict.low);
+    if (measures && n->hardware->spec.has_ballast) {
+        hardware_disk_set_aside(n);
+    }
     pressure_steer_log(n->core, &p->verdict, &p->reclaim_ms, now_ms);
     space_settle(&p->usable, p->verdict.usable, now_ms);
     const struct store_report store = {.usable = p->usable.bytes};

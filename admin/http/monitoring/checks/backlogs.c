@@ -2,7 +2,6 @@
 
 #include "base/clock.h"
 #include "base/units.h"
-#include "broker/state/routing/letters.h"
 
 #include <inttypes.h>
 
@@ -16,14 +15,6 @@ static bool is_near(const struct backlog_status *b, unsigned mark)
 {
     return b->disk_max != 0 &&
            backlog_grown(b->disk_bytes) >= b->disk_max / 100 * mark;
-}
-
-static bool has_letters_at_risk(const struct backlog_checks *c,
-                                const struct backlog_status *b)
-{
-    return is_near(b, LETTERS_DISK_SHARE) &&
-           backlog_grown(c->letter_bytes) >
-               b->disk_max / 100 * LETTERS_DISK_FLOOR;
 }
 
 /* ---- the summary */
@@ -69,21 +60,13 @@ static void put_absent(struct buf *text, const struct backlog_survey *s)
     }
 }
 
-static void put_marks(struct buf *text, const struct backlog_checks *c,
-                      const struct backlog_status *b)
+static void put_marks(struct buf *text)
 {
     buf_printf(text,
-               "; from %u %% of it, offline sessions and undeclared queues "
-               "miss new messages, a queue without consumers from %u %%, and a "
-               "leftover group from %u %%",
-               BACKLOG_UNUSED_PERCENT, BACKLOG_DORMANT_PERCENT,
-               BACKLOG_LEFTOVER_PERCENT);
-    if (has_letters_at_risk(c, b)) {
-        buf_printf(text,
-                   "; from %u %%, the oldest dead letters are deleted "
-                   "to make room",
-                   LETTERS_DISK_SHARE);
-    }
+               "; sessions and queues that refuse no publisher miss new "
+               "messages at their share of %u %% of it, and a leftover group "
+               "from %u %%",
+               BACKLOG_SKIP_PERCENT, BACKLOG_LEFTOVER_PERCENT);
     buf_add_str(text, "; at the limit, publishers are refused and time-outs "
                       "wait");
 }
@@ -129,7 +112,6 @@ static void report(const struct backlog_checks *c,
     const struct backlog_survey *s = &c->survey;
     /* Any persistent session may go offline, so that mark always applies. */
     bool concerns_cluster = is_near(b, BACKLOG_UNUSED_PERCENT) ||
-                            has_letters_at_risk(c, b) ||
                             s->risks[BACKLOG_RISK_CLUSTER] > 0;
     if (!concerns_cluster &&
         s->skipped.count + s->endangered.count + s->streams.count == 0) {
@@ -139,7 +121,7 @@ static void report(const struct backlog_checks *c,
     buf_printf(&text, "backlogs use %s of max_queue_disk (%s)",
                SIZE_TEXT(b->disk_bytes), SIZE_TEXT(b->disk_max));
     if (concerns_cluster) {
-        put_marks(&text, c, b);
+        put_marks(&text);
     } else if (s->risks[BACKLOG_RISK_OWN] > 0) {
         buf_add_str(&text, ", but some are near max_backlog_bytes");
     } else if (s->risks[BACKLOG_RISK_TENANT] > 0) {

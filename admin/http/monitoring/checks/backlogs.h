@@ -10,7 +10,6 @@
 struct backlog_checks {
     /* The caller sets these from a sample of the state machine. */
     bool may_have_risks;   /* see space_may_have_risks() */
-    uint64_t letter_bytes; /* of the pages of all dead letters */
 
     struct backlog_survey survey; /* the last complete one */
     bool surveying;

@@ -119,7 +119,6 @@ static void sample_done(struct request *q, struct job *j)
     struct checks *c = s->checks;
     j->http->backlog = s->backlog;
     c->resources.backlogs.may_have_risks = s->may_have_risks;
-    c->resources.backlogs.letter_bytes = s->letters.disk_bytes;
     findings_move(&c->sampled, &s->found);
     findings_move(&c->resolved, &s->local);
     if (!s->letters_outdated) {

@@ -1,7 +1,7 @@
 #include "admin/http/monitoring/checks/delayed.h"
 
 #include "admin/http/core/context.h"
-#include "broker/replica/bounds.h"
+#include "broker/replica/pressure.h"
 #include "broker/state/commands/propose.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/quota/refusals.h"
@@ -97,7 +97,8 @@ static void sample_holds(struct findings *out, struct machine *m)
         finding_advise(f, "start its consumer, %s",
                        is_full ? "or free or add disk space"
                                : "purge a backlog, or raise max_queue_disk");
-        if (!is_full && letters_bytes_at_risk(m, backlog_disk_max(m)) > 0) {
+        if (!is_full && quota_disk_use_of_letters(machine_quotas(m)) >
+                            backlog_disk_max(m) / 100 * LETTERS_DISK_FLOOR) {
             finding_advise(f, "dead letters use that room too, so replay or "
                               "delete them; list them with");
             finding_command(f, "avocetctl dead-letters list");
@@ -108,11 +109,27 @@ static void sample_holds(struct findings *out, struct machine *m)
     buf_close(&name);
 }
 
+static bool sample_grace(struct findings *out, const struct replica *r)
+{
+    if (!replica_holds_named_timeouts(r)) {
+        return false;
+    }
+    struct finding *f = findings_add(
+        out, ALARM_DELAYED_HELD, NO_SUBJECT,
+        "delayed messages are due, but full disks have refused payments, "
+        "which get a minute to be repeated");
+    finding_advise(f, "wait; the time-outs then fire by themselves");
+    return true;
+}
+
 static bool sample_full_disks(struct findings *out, struct replica *r)
 {
-    if (!replica_leads(r) || !replica_bounds_hold_timeouts(r) ||
+    if (!replica_leads(r) ||
         machine_next_fire(replica_machine(r)) > replica_now_ms(r)) {
         return false;
+    }
+    if (replica_shortage_text(r) == NULL || !replica_holds_timeouts(r)) {
+        return sample_grace(out, r);
     }
     struct finding *f = findings_add(
         out, ALARM_DELAYED_HELD, NO_SUBJECT,

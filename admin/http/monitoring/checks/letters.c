@@ -11,9 +11,9 @@
 
 #include <inttypes.h>
 
-/* Of max_queue_disk. The alarm also needs dead letters of at least half of
- * LETTERS_DISK_FLOOR, the part that is never deleted. */
-#define AT_RISK_PERCENT 50U
+/* Percentage points of max_queue_disk before trimming begins. The alarm also
+ * needs dead letters of at least half of the part that is never deleted. */
+#define AT_RISK_MARGIN 10U
 
 static void advise_listing(struct finding *f, struct bytes list)
 {
@@ -272,7 +272,9 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
                                struct machine *m, const struct lane *lane)
 {
     struct bytes name = buf_bytes(&lane->name);
-    s->disk_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
+    if (letters_may_be_trimmed(m, lane)) {
+        s->disk_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
+    }
     check_limit(out, s, m, lane);
     if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
         struct finding *f = findings_add_for(
@@ -321,14 +323,17 @@ void letter_alarms_sample(struct findings *out, const struct letter_sample *s,
     struct backlog_status status;
     backlog_status(m, &status);
     uint64_t percent = status.disk_max / 100;
-    if (percent != 0 && status.disk_bytes >= percent * AT_RISK_PERCENT &&
-        s->disk_bytes >= percent * LETTERS_DISK_FLOOR / 2) {
+    unsigned mark = letters_trim_percent(m);
+    if (percent != 0 &&
+        status.disk_bytes >= percent * (mark - AT_RISK_MARGIN) &&
+        s->disk_bytes >= percent * letters_floor_percent(m) / 2) {
         struct finding *f =
             findings_add(out, ALARM_LETTERS_AT_RISK, NO_SUBJECT,
                          "backlogs and dead letters use %" PRIu64
                          " %% of max_queue_disk, and from %u %% on the oldest "
-                         "dead letters are deleted to make room for new data",
-                         status.disk_bytes / percent, LETTERS_DISK_SHARE);
+                         "dead letters are deleted to make room for new data, "
+                         "except in queues that refuse their publishers",
+                         status.disk_bytes / percent, mark);
         finding_advise(f, "raise max_queue_disk, or correct the cause and then "
                           "replay them; list them with");
         finding_command(f, "avocetctl dead-letters list");

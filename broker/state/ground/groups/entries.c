@@ -4,6 +4,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/job_balance.h"
 #include "broker/state/ground/groups/stream_job.h"
 
 #include <assert.h>
@@ -409,7 +410,7 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
     }
     groups_recall_overtaken(gs, e);
     groups_suspects_clear(gs, e);
-    move_account_clear_failures(&g->moves);
+    job_balance_add(&g->balance, (int64_t)message_size(e->body->message));
     job_end(e);
     groups_serve(gs, g);
     groups_group_review(gs, g);

@@ -22,7 +22,6 @@
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/life.h"
 #include "broker/state/ground/groups/lost_job.h"
-#include "broker/state/ground/groups/move_account.h"
 #include "broker/state/ground/groups/notice.h"
 #include "broker/state/ground/groups/origin.h"
 #include "broker/state/ground/groups/stream.h"
@@ -285,7 +284,7 @@ struct group {
     /* Its last connection was lost with a job that has enough strikes to yield.
      * From level 9 on: see yield.h. */
     bool is_in_crash_loop;
-    struct move_account moves;
+    int64_t balance; /* see job_balance.h */
 };
 /* It has QoS 0 in a queue that gives such members no stored job. */
 static inline bool group_member_is_barred(const struct group_member *m)

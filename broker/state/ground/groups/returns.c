@@ -4,6 +4,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/job_balance.h"
 #include "broker/state/ground/groups/verdict.h"
 #include "broker/state/ground/groups/yield.h"
 
@@ -27,7 +28,8 @@ static void bury(struct groups *gs, struct group_entry *e,
                           events->dead != NULL && events->dead(events->ctx, e);
     if (kept) {
         e->group->counts.dead_letters++;
-        e->group->moves.is_burying = true;
+        job_balance_add(&e->group->balance,
+                        -(int64_t)message_size(e->body->message));
         job_end(e);
     } else {
         groups_entry_drop(gs, e, drops[cause->reason]);
@@ -71,7 +73,6 @@ static void carry_out(struct groups *gs, struct group_entry *e,
     if (!v.was_unsent) {
         groups_seen_add(e, session);
     }
-    e->group->moves.is_retrying |= v.state == JOB_STATE_BACKOFF;
     e->group->counts.retried += v.state == JOB_STATE_BACKOFF;
     job_move(e, &(struct job_place){
                     .state = v.state,
@@ -305,7 +306,7 @@ void groups_consume(struct groups *gs, struct group_entry *e,
         bury(gs, e, &(struct letter_cause){LETTER_REJECTED, 0, *error});
     } else {
         g->counts.delivered++;
-        move_account_clear_failures(&g->moves);
+        job_balance_add(&g->balance, (int64_t)message_size(e->body->message));
         job_end(e);
     }
     groups_serve(gs, g);

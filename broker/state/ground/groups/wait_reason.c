@@ -70,8 +70,7 @@ enum wait_reason group_wait_reason(const struct group *g)
     if (g->gate.wake_ms != 0) { /* the slot has come, but not the wake-up */
         return WAIT_RATE_LIMIT;
     }
-    if (g->groups->disks_are_full && g->moves.is_burying &&
-        g->entry_count == 0) {
+    if (group_awaits_disk(g) && g->entry_count == 0) {
         return WAIT_DISK_SPACE;
     }
     return waits_for_keys(g, all) ? WAIT_BLOCKED_KEYS : WAIT_CONSUMERS_BUSY;
@@ -80,4 +79,9 @@ enum wait_reason group_wait_reason(const struct group *g)
 void groups_set_disks_full(struct groups *gs, bool full)
 {
     gs->disks_are_full = full;
+}
+
+bool group_awaits_disk(const struct group *g)
+{
+    return g->groups->disks_are_full && g->balance < 0;
 }

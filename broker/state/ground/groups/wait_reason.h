@@ -26,8 +26,9 @@ enum wait_reason {
  * that is ending, and for a sink, which has its own status. Linear in the
  * members. */
 enum wait_reason group_wait_reason(const struct group *g);
-/* Whether the cluster refuses messages for lack of disk space. Not replicated.
- */
+/* Whether the disk budget allows no more dead letters. Not replicated. */
 void groups_set_disks_full(struct groups *gs, bool full);
+/* Are they, while most of the group's recent jobs have become dead letters? */
+bool group_awaits_disk(const struct group *g);
 
 #endif

@@ -66,6 +66,7 @@ struct rows {
     struct tombstones gone;
     uint64_t count; /* rows on the current list */
     uint64_t bytes;
+    uint64_t frozen_growth; /* see rows_growth_bytes() */
     uint64_t changes;
     struct buf scratch;
     struct frozen frozen;
@@ -407,6 +408,12 @@ uint64_t rows_dirty_bytes(const struct rows *rs)
     return rs->bytes + rs->gone.keys * ROW_COST;
 }
 
+/* A row that is just too large for its page takes two. */
+uint64_t rows_growth_bytes(const struct rows *rs)
+{
+    return rs->frozen_growth + 2 * rs->bytes + rows_dirty_page_bytes(rs);
+}
+
 uint64_t rows_dirty_count(const struct rows *rs)
 {
     return rs->count + rs->gone.keys;
@@ -425,6 +432,7 @@ uint64_t rows_written(const struct rows *rs)
 static void end_generation(struct rows *rs)
 {
     struct frozen *f = &rs->frozen;
+    rs->frozen_growth = rows_growth_bytes(rs);
     f->generations++;
     f->ordered = false;
     list_splice_back(&f->rows, &rs->current);
@@ -511,6 +519,7 @@ void rows_frozen_done(struct rows *rs)
 {
     assert(rs->frozen.generations > 0 && list_empty(&rs->frozen.rows));
     frozen_close(&rs->frozen);
+    rs->frozen_growth = 0;
 }
 
 /* ---- merging generations */

@@ -130,6 +130,8 @@ uint64_t rows_dirty_count(const struct rows *rs);
  * removes a row. The checkpoint holds a copy of each in memory. The estimate
  * differs between nodes. Lanes charge the pages of their records themselves. */
 uint64_t rows_dirty_page_bytes(const struct rows *rs);
+/* The free space that this generation and the frozen one need, at worst. */
+uint64_t rows_growth_bytes(const struct rows *rs);
 
 /* Generations are numbered from 1. A row that was touched last in generation n
  * is on the disk as it is in memory once that many are written. */

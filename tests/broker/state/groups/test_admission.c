@@ -37,19 +37,24 @@ static const struct decisions {
 } table[] = {
     /* clang-format off */
     /*                        ordinary   result     payment    time-out   will */
-    {ONLINE_SESSION,  9, 10, "......RRRs ......RRRR ........RR ......www. .........."},
-    {OFFLINE_SESSION, 9, 10, "....ssssss ....RRRRRR ........RR ....ssssss ....ssssss"},
+    {ONLINE_SESSION,  9,  9, "......RRRs ......RRRR ........RR ......www. .........."},
+    {ONLINE_SESSION, 10, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
+    {OFFLINE_SESSION, 9,  9, "....ssssss ....RRRRRR ........RR ....ssssss ....ssssss"},
+    {OFFLINE_SESSION,10, 10, ".....sssss .....RRRRR ........RR .....sssss .....sssss"},
     {DECLARED,        9, 10, "......RRR. ......RRR. ........R. ......www. .........."},
     {LETTER_TOPIC,    9, 10, "......RRR. ........R. ........R. .......ww. .........."},
     {SINK,            9, 10, "......RRR. ......RRR. ........R. ......www. .........."},
     {SERVED_SHARE,    9, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
     {SERVED_QUEUE,    9, 10, "......RRRR ......RRRR ........RR ......www. .........."},
-    {OFFLINE_QUEUE,   9, 10, ".....sssss .....RRRRR ........RR .....ssss. .....sssss"},
-    {VACANT_QUEUE,    9, 10, ".....sssss .....RRRRR ........RR .....swww. .....sssss"},
-    {DORMANT_QUEUE,   9, 10, "...sssssss ...RRRRRRR ...RRRRRRR ...ssssss. ...sssssss"},
+    {OFFLINE_QUEUE,   9,  9, ".....sssss .....RRRRR ........RR .....ssss. .....sssss"},
+    {OFFLINE_QUEUE,  10, 10, ".....sssss .....RRRRR ........RR ......sss. .....sssss"},
+    {VACANT_QUEUE,    9,  9, ".....sssss .....RRRRR ........RR .....swww. .....sssss"},
+    {VACANT_QUEUE,   10, 10, ".....sssss .....RRRRR ........RR ......www. .....sssss"},
+    {DORMANT_QUEUE,   9,  9, "...sssssss ...RRRRRRR ...RRRRRRR ...ssssss. ...sssssss"},
+    {DORMANT_QUEUE,  10, 10, ".....sssss .....RRRRR .....RRRRR ......sss. .....sssss"},
     {CLEAN_SHARE,    10, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
-    {LEFTOVER,       10, 10, ".sssssssss .....ssss. ........s. .....swww. .sssssssss"},
-    {SMALL_LEFTOVER, 10, 10, "..ssssssss .....ssss. ........s. .....swww. ..ssssssss"},
+    {LEFTOVER,       10, 10, ".sssssssss ......sss. ........s. ......www. .sssssssss"},
+    {SMALL_LEFTOVER, 10, 10, "..ssssssss ......sss. ........s. ......www. ..ssssssss"},
     /* clang-format on */
 };
 

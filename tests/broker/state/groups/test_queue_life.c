@@ -264,7 +264,8 @@ Test(queue_life, a_full_dormant_queue_has_a_reserve_for_timeouts)
         pass_seconds(1);
     }
     cr_assert_gt(group_waiting(find(OLD)), jobs_before + 10);
-    cr_assert_lt(fixture_backlog(f).disk_bytes, 60000);
+    cr_assert_lt(fixture_backlog(f).disk_bytes,
+                 HAS_LEVEL(DISK_SHARES_LEVEL) ? 81000 : 60000);
 }
 
 Test(queue_life, a_full_queue_with_an_offline_member_stores_timeouts)

@@ -1,0 +1,117 @@
+/* One rule shares queue_disk_max among backlogs and their dead letters. */
+#include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_defaults.h"
+#include "tests/broker/state/levels/both_sides.h"
+
+#define RUNAWAY "shared_group/other/runaway"
+#define BYTES   900U
+
+static unsigned disk_percent(void)
+{
+    struct backlog_status status = fixture_backlog(f);
+    return (unsigned)(status.disk_bytes * 100 / status.disk_max);
+}
+
+static bool accepts(const char *topic)
+{
+    char payload[BYTES] = "";
+    memset(payload, '1', sizeof payload - 1);
+    payload[1] = ' ';
+    uint8_t reason =
+        PUBLISH(f, .topic = topic, .payload = payload, .qos = 1).reason;
+    pass_ms(10);
+    return reason == REASON_SUCCESS;
+}
+
+/* Returns how many of up to `most` messages were accepted. */
+static unsigned fill(const char *topic, unsigned most)
+{
+    unsigned count = 0;
+    while (count < most && accepts(topic)) {
+        count++;
+    }
+    pass_ms(1000);
+    return count;
+}
+
+static void start(const char *policy)
+{
+    set_limit(SHARE_DEFAULTS_SETTING, "true");
+    set_limit("queue_disk_max", "200000");
+    set_limit("queue_head_max", "1");
+    set_limit(RUNAWAY, "declared=true");
+    set_policy(policy);
+    consumers[0].answer = reject_all;
+    join(0, 1, false);
+}
+
+TEST_BOTH_SIDES(disk_shares, a_runaway_deletes_no_dead_letter,
+                DISK_SHARES_LEVEL)
+{
+    start("declared=true");
+    cr_assert_eq(fill("t/a", 70), 70);
+    cr_assert_lt(fill("runaway", 1000), 200);
+    cr_assert_eq(read_letters(GROUP) == 70, has_level);
+}
+
+TEST_BOTH_SIDES(disk_shares, a_failing_queue_refuses_its_publishers,
+                DISK_SHARES_LEVEL)
+{
+    start("declared=true");
+    unsigned count = fill("t/a", 400);
+    cr_assert_eq(count < 400, has_level);
+    cr_assert_eq(read_letters(GROUP) == count, has_level);
+    cr_assert_eq(fill("runaway", 10), 10);
+}
+
+Test(disk_shares, a_group_that_refuses_nobody_loses_its_oldest_letters)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start("linger_s=60");
+    cr_assert_eq(fill("t/a", 400), 400);
+    cr_assert(disk_percent() > 65 && disk_percent() <= 75, "%u %%",
+              disk_percent());
+    world_close();
+}
+
+Test(disk_shares, dead_letters_refuse_no_payment)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start("declared=true");
+    (void)fill("t/a", 400);
+    set_limit("queue_disk_max", "100000");
+    cr_assert_not(accepts("t/a"));
+    (void)PUBLISH(f, .topic = "late", .payload = "x", .qos = 1, .delayed = true,
+                  .delay_ms = 1000000, .name = "order", .username = "user");
+    const struct command payment = {
+        .type = COMMAND_STEP,
+        .publish = {.expiry_s = NEVER,
+                    .message = {.topic = bytes_str("t/a"), .qos = 1},
+                    .step = {.digest = {1, 1},
+                             .owner = bytes_str("user"),
+                             .cancel = bytes_str("order")}}};
+    cr_assert_eq(fixture_apply(f, 1, &payment).reason, REASON_SUCCESS);
+    world_close();
+}
+
+Test(disk_shares, an_undeclared_queue_first_gives_up_its_old_letters)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start("durable=true");
+    cr_assert_eq(fill("t/a", 50), 50);
+    pass_ms(SHARE_DEAD_LETTER_AGE_S * UINT64_C(1000) + 1000);
+    cr_assert_eq(read_letters(GROUP), 50);
+    unsigned count = fill("t/a", 400);
+    pass_ms(61000);
+    cr_assert_eq(read_letters(GROUP), count);
+    world_close();
+}
+
+TEST_BOTH_SIDES(disk_shares, no_fixed_size_limits_dead_letters,
+                DISK_SHARES_LEVEL)
+{
+    start("declared=true");
+    cr_assert_eq(the_group()->policy.dead_letter_max_bytes == 0, has_level);
+    set_policy("declared=true dead_letter_max_bytes=1073741824");
+    cr_assert_eq(the_group()->policy.dead_letter_max_bytes, 1U << 30);
+}
