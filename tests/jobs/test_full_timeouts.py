@@ -93,7 +93,8 @@ class NewLeaderTest(FullCase):
 
 class FullDiskTest(FullCase):
     node_count = 3
-    options = ("storage_map_size 24000000", "shared_group $queue/paid declared=true")
+    options = ("storage_map_size 24000000", "max_retained_bytes 1GB",
+               "shared_group $queue/paid declared=true")
 
     def fill_with_retained_messages(self, shop):
         """The first refusal may end at once, when a checkpoint frees its buffers."""

@@ -61,7 +61,7 @@ class ClusterFullSessionTest(FullSessionTest):
 
 @tier.deep_only
 class FullStoreTest(StepCase):
-    options = ("storage_map_size 20000000",)
+    options = ("storage_map_size 20000000", "max_retained_bytes 1GB")
 
     def test_duplicates_are_acknowledged_without_using_the_reserve(self):
         client = self.connect(client_id="shop", clean=False, expiry=900)

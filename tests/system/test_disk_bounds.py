@@ -152,7 +152,7 @@ class BallastTest(unittest.TestCase):
     """The file system is slow to set space aside. The node's reserve is 64 MiB."""
 
     def setUp(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, options=["max_retained_bytes 1GB"])
         self.node = node = cluster.nodes[0]
         use_faulty_disk(node, {"FAULTY_DISK_FALLOCATE": "1"})
         self.enterContext(small_disk(data(node), 256))

@@ -10,6 +10,7 @@ from test_storage import data, fill_disk, small_disk
 
 QUOTA_EXCEEDED = 0x97
 SIZE = 100000
+SMALL_STORE = ["storage_map_size 24000000", "max_retained_bytes 1GB"]
 
 
 def publish(client, topic, payload, retain=False):
@@ -68,7 +69,7 @@ class Recovery(unittest.TestCase):
 
 class DiskTest(Recovery):
     def test_a_full_store_heals_and_is_compacted(self):
-        with Cluster(3, options=["storage_map_size 24000000"]) as c:
+        with Cluster(3, options=SMALL_STORE) as c:
             node = c.followers()[0]
             self.queue_jobs(node)
             retained = retain_until_refused(node, 240)
@@ -96,7 +97,7 @@ class DiskTest(Recovery):
                 p.publish(topic % i, payload, 1, retain=retain, wait=False)
             return max(p.expect(mqtt.PUBACK).reason for _ in range(50)) < 0x80
 
-        with Cluster(1, options=["storage_map_size 24000000"]) as c:
+        with Cluster(1, options=SMALL_STORE) as c:
             p = mqtt.Client(c.nodes[0].mqtt, "p", version=5, timeout=30)
             count = next(i for i in range(0, 40000, 50) if not send(stored, i, bytes(800)))
             for first in range(0, count // 4, 50):

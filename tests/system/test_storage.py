@@ -362,7 +362,7 @@ class FullTest(Storage):
 
     def test_a_store_that_is_too_small_refuses(self):
         """Until it may be larger; what was acknowledged is there."""
-        with Cluster(1, options=["storage_map_size 20000000"]) as c:
+        with Cluster(1, options=["storage_map_size 20000000", "max_retained_bytes 1GB"]) as c:
             node = c.nodes[0]
             p = mqtt.Client(node.mqtt, "p", version=5, timeout=20)
             acked, reason = set(), 0

@@ -70,6 +70,7 @@ struct machine_limits {
     uint64_t delayed_max;
     uint64_t retained_max;
     uint64_t retained_bytes_max;
+    uint64_t retained_share_bytes; /* the default of that; 0: none */
     uint64_t shared_queue_max;
     uint64_t clients_max;
     uint64_t queue_memory_max, queue_disk_max; /* these four: see backlog.h */

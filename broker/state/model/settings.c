@@ -219,6 +219,10 @@ static void limits_review(struct machine *m)
             machine_setting(m, bytes_str(HISTORY_SETTING)), "false"),
         .disks_are_full = limit(m, FULL_DISKS_SETTING) != 0,
     };
+    if (m->limits.retained_bytes_max == 0 && settings_disk_auto(m) != 0) {
+        m->limits.retained_share_bytes =
+            max_u64(settings_disk_auto(m), m->limits.queue_disk_max);
+    }
     m->clock =
         machine_clock_decode(machine_setting(m, bytes_str(CLOCK_SETTING)));
     m->clock.frozen = settings_has(m, bytes_str(FROZEN_SETTING));

@@ -222,8 +222,7 @@ bool quota_refuses(const struct quotas *q, struct holder_id login,
     return true;
 }
 
-/* Sizes are compared in steps, so that small increases cannot add up. */
-static bool grows(uint64_t size, uint64_t replaced)
+bool quota_message_grows(uint64_t size, uint64_t replaced)
 {
     return replaced == 0 ||
            size / REPLACEMENT_SLACK_BYTES > replaced / REPLACEMENT_SLACK_BYTES;
@@ -233,7 +232,7 @@ bool quota_refuses_message(const struct quotas *q, struct holder_id login,
                            enum quota_bound kind, uint64_t size,
                            uint64_t replaced, const struct quota_node *node)
 {
-    if (!quota_applies(q) || !grows(size, replaced)) {
+    if (!quota_applies(q) || !quota_message_grows(size, replaced)) {
         return false;
     }
     bool retained = kind == QUOTA_RETAINED;

@@ -142,9 +142,12 @@ bool quota_exceeds(const struct quotas *q, struct holder_id login,
 bool quota_refuses(const struct quotas *q, struct holder_id login,
                    enum quota_bound bound, uint64_t amount,
                    const struct quota_node *node);
-/* The same for all bounds of a new delayed or retained message: `kind` is
- * QUOTA_DELAYED or QUOTA_RETAINED. `replaced` is the size of the tenant's own
- * message that it replaces, or 0. */
+/* Is a message larger than the one that it replaces, if any? Sizes are compared
+ * in steps, so that small increases cannot add up. */
+bool quota_message_grows(uint64_t size, uint64_t replaced);
+/* Like quota_refuses(), for all bounds of a new delayed or retained message:
+ * `kind` is QUOTA_DELAYED or QUOTA_RETAINED. `replaced` is the size of the
+ * tenant's own message that it replaces, or 0. */
 bool quota_refuses_message(const struct quotas *q, struct holder_id login,
                            enum quota_bound kind, uint64_t size,
                            uint64_t replaced, const struct quota_node *node);

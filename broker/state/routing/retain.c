@@ -1,6 +1,7 @@
 #include "broker/state/routing/retain.h"
 
 #include "base/counter.h"
+#include "base/saturating.h"
 #include "broker/mqtt/job_result.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
@@ -44,6 +45,35 @@ bool machine_may_retain(const struct machine *m, const struct message *msg,
                 NULL));
 }
 
+/* Unless max_retained_bytes is set, retained messages may take as much disk
+ * space as all backlogs, and each tenant its share of that. A payment passes,
+ * and so does a replacement that does not grow. */
+static bool exceeds_share(const struct machine *m, const struct message *msg,
+                          const struct route_context *context)
+{
+    uint64_t max = m->limits.retained_share_bytes;
+    if (machine_level(m) < DISK_SHARES_LEVEL || max == 0 || context->settles) {
+        return false;
+    }
+    uint64_t size = message_size(msg);
+    uint64_t used = retained_bytes(m->retained) + size;
+    max = saturating_sub(max, retained_count(m->retained) * LANE_RECORD_BYTES);
+    if (used <= quota_percent(max, m->quotas->share)) {
+        return false;
+    }
+    const struct retained_item *old =
+        retained_get(m->retained, message_topic(msg));
+    uint64_t replaced = old != NULL ? message_size(old->body->message) : 0;
+    if (!quota_message_grows(size, replaced)) {
+        return false;
+    }
+    struct quotas quotas = *m->quotas;
+    quotas.max[QUOTA_RETAINED_BYTES] = max_u64(max, 1);
+    return quota_refuses(&quotas, context->login, QUOTA_RETAINED_BYTES,
+                         size - replaced, NULL) ||
+           used - replaced > max;
+}
+
 static void report_refusal(struct machine *m)
 {
     machine_discarded(m, bytes_str("retained messages"), COUNTER_DROPPED_QUOTA,
@@ -54,7 +84,8 @@ bool retain_refuses(struct routing *r, const struct route_context *context)
 {
     const struct message *msg = r->msg;
     if (!msg->retain || msg->payload_len == 0 ||
-        machine_may_retain(r->m, msg, context)) {
+        (machine_may_retain(r->m, msg, context) &&
+         !exceeds_share(r->m, msg, context))) {
         return false;
     }
     r->retained_full = retained_full(r->m, msg);
@@ -99,7 +130,10 @@ bool retain_route(struct routing *r, const struct route_context *context)
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
         return true;
     }
-    if (!machine_may_retain(m, r->msg, context)) {
+    /* No publisher could repeat a message such as a will. */
+    if (!machine_may_retain(m, r->msg, context) ||
+        (r->admission != BACKLOG_ACCEPTED &&
+         exceeds_share(m, r->msg, context))) {
         report_refusal(m);
         return false;
     }
@@ -117,7 +151,8 @@ bool retain_route(struct routing *r, const struct route_context *context)
 void machine_route_retain(struct machine *m, struct message *msg, uint64_t id,
                           const struct route_context *context)
 {
-    struct routing r = {.m = m, .msg = msg, .id = id};
+    struct routing r = {
+        .m = m, .msg = msg, .id = id, .admission = BACKLOG_ACCEPTED};
     (void)retain_route(&r, context);
     m->concerned |= msg->retain ? UINT64_MAX : 0;
     routing_close(&r);

@@ -115,3 +115,35 @@ TEST_BOTH_SIDES(disk_shares, no_fixed_size_limits_dead_letters,
     set_policy("declared=true dead_letter_max_bytes=1073741824");
     cr_assert_eq(the_group()->policy.dead_letter_max_bytes, 1U << 30);
 }
+
+static bool retains(unsigned number)
+{
+    char topic[16];
+    char payload[BYTES] = "";
+    (void)snprintf(topic, sizeof topic, "kept/%u", number);
+    memset(payload, '1', sizeof payload - 1);
+    return PUBLISH(f, .topic = topic, .payload = payload, .qos = 1,
+                   .retain = true)
+               .reason != REASON_QUOTA_EXCEEDED;
+}
+
+TEST_BOTH_SIDES(disk_shares, retained_messages_cannot_fill_the_disk,
+                DISK_SHARES_LEVEL)
+{
+    set_limit("queue_disk_auto", "100000");
+    unsigned count = 0;
+    while (count < 200 && retains(count)) {
+        count++;
+    }
+    cr_assert_eq(count < 110, has_level);
+    cr_assert_gt(count, 80);
+    set_limit("queue_disk_auto", "50000");
+    cr_assert(retains(0), "a replacement");
+    (void)PUBLISH(f, .topic = "due", .payload = "x", .qos = 1, .retain = true,
+                  .delayed = true, .delay_ms = 1);
+    pass_seconds(2); /* like a will, it has been accepted earlier */
+    cr_assert_not_null(
+        retained_get(machine_retained(f->m[0]), bytes_str("due")));
+    set_limit("retained_bytes_max", "1000000");
+    cr_assert(retains(1000), "an explicit limit");
+}
