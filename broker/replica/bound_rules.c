@@ -133,8 +133,8 @@ static uint64_t next_names(const struct bounds *old, uint64_t disk,
 static uint64_t names_disk_bound(uint64_t names_memory, uint64_t disk)
 {
     uint64_t indexed = names_memory / ENDED_NAME_MEMORY_BYTES;
-    uint64_t bytes = min_u64(disk / NAMES_DISK_DIVISOR,
-                             2 * indexed * ENDED_NAME_DISK_BYTES);
+    uint64_t bytes =
+        min_u64(disk / NAMES_DISK_DIVISOR, 2 * indexed * ENDED_NAME_DISK_BYTES);
     return max_u64(bytes / MIB * MIB, 1);
 }
 

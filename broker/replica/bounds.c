@@ -48,15 +48,14 @@ static bool gather(struct replica *r, struct bound_facts *out)
     const struct cluster_stores *stores = cluster_stores(r->cluster);
     struct cluster_status status;
     cluster_status(r->cluster, &status);
-    *out = (struct bound_facts){
-        .voters = stores->voters,
-        .departed = r->bounds.departed,
-        .least_storage = status.storage_capacity,
-        .least_memory = status.memory_capacity,
-        .usable = stores->usable_min,
-        .stored = space_stored_bytes(r->machine),
-        .deletes = deletes,
-        .ctx = r->machine};
+    *out = (struct bound_facts){.voters = stores->voters,
+                                .departed = r->bounds.departed,
+                                .least_storage = status.storage_capacity,
+                                .least_memory = status.memory_capacity,
+                                .usable = stores->usable_min,
+                                .stored = space_stored_bytes(r->machine),
+                                .deletes = deletes,
+                                .ctx = r->machine};
     CLUSTER_FOREACH_NODE (id, stores->voters) {
         uint64_t bit = CLUSTER_NODE_BIT(id);
         out->storage[id] = cluster_least_storage(r->cluster, bit);
@@ -165,11 +164,11 @@ void replica_bounds_lead(struct replica *r, uint64_t now_ms)
         return;
     }
     const struct machine *m = r->machine;
-    const struct bounds old = {
-        .disk = settings_number(m, DISK_SETTING),
-        .names = settings_number(m, ENDED_MEMORY_SETTING),
-        .ceiling = settings_number(m, CEILING_SETTING),
-        .fitted = settings_number(m, FITTED_SETTING)};
+    const struct bounds old = {.disk = settings_number(m, DISK_SETTING),
+                               .names =
+                                   settings_number(m, ENDED_MEMORY_SETTING),
+                               .ceiling = settings_number(m, CEILING_SETTING),
+                               .fitted = settings_number(m, FITTED_SETTING)};
     const struct bounds next = bounds_next(&old, &facts);
     b->departed = 0;
     propose(r, &next);

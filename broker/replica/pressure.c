@@ -94,17 +94,16 @@ static struct shortage_facts gather_facts(const struct replica *r)
     struct cluster_status status;
     cluster_status(r->cluster, &status);
     bool is_tight = budget_is_tight();
-    return (struct shortage_facts){
-        .lacks_disk = status.full,
-        .lacks_memory = !status.full || is_tight,
-        .nodes = max_u64(status.member_count, 1),
-        .disk = cluster_disk_budget(r->cluster),
-        .stored = space_stored_bytes(r->machine),
-        .resident = space_resident_bytes(r->machine),
-        .is_local = is_tight,
-        .memory_used = budget_used(),
-        .memory_limit = budget_limit(),
-        .unapplied = unapplied_bytes(r)};
+    return (struct shortage_facts){.lacks_disk = status.full,
+                                   .lacks_memory = !status.full || is_tight,
+                                   .nodes = max_u64(status.member_count, 1),
+                                   .disk = cluster_disk_budget(r->cluster),
+                                   .stored = space_stored_bytes(r->machine),
+                                   .resident = space_resident_bytes(r->machine),
+                                   .is_local = is_tight,
+                                   .memory_used = budget_used(),
+                                   .memory_limit = budget_limit(),
+                                   .unapplied = unapplied_bytes(r)};
 }
 
 static bool clears_retained(const struct replica *r,

@@ -8,7 +8,7 @@ import mqtt
 from ctl import ctl
 from full_node import QUEUE, FullNode
 from harness import Cluster, wait_until
-from test_disk_bounds import publisher
+from test_disk_bounds import MIB, gauge, publisher
 from test_disk_shortage import await_alarm
 from test_full_moves import reject
 from test_storage import data, fill_disk, small_disk
@@ -49,7 +49,7 @@ class PaymentTest(unittest.TestCase):
         self.open_shop(1)
         node, = self.nodes
         balloon = fill_disk(node)
-        shortages.await_refusals(self.nodes)
+        wait_until(lambda: gauge(node, "disk_available_bytes") < MIB, 20, "the node notices")
         self.assertEqual(self.pay(0), RETRY_LATER)
         self.clock.advance(3600)
         await_alarm(node, "delayed_held", "the disks are full")

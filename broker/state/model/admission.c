@@ -587,9 +587,8 @@ static struct quotas grown_quotas(const struct machine *m)
 static bool skips_at(const struct machine *m, const struct quotas *quotas,
                      const struct queue_view *q, unsigned mark)
 {
-    return !q->reserved &&
-           (is_past_share(m, quotas, q->quota, mark, false) ||
-            gives_way(m, quotas, q, 0));
+    return !q->reserved && (is_past_share(m, quotas, q->quota, mark, false) ||
+                            gives_way(m, quotas, q, 0));
 }
 
 /* `soon` is the view that the receiver may have before an operator can act. */

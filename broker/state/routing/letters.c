@@ -468,8 +468,8 @@ struct letter_ageing letters_ageing(const struct machine *m,
     if (machine_level(m) >= DISK_SHARES_LEVEL && g != NULL &&
         !policy.declared && (policy.named & SHARE_LETTER_AGE) == 0 &&
         admission_nears_share(m, g)) {
-        return (struct letter_ageing){SHARE_DEAD_LETTER_AGE_S * UINT64_C(1000),
-                                      false};
+        return (struct letter_ageing){
+            .max_ms = (uint64_t)SHARE_DEAD_LETTER_AGE_S * 1000};
     }
     bool by_default =
         policy.durable_by_default && (policy.named & SHARE_LETTER_AGE) == 0;

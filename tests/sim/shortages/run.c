@@ -144,16 +144,16 @@ static void start_nodes(struct shortages *run)
 {
     static const unsigned disks_mib[] = {20, 24, 32, 48};
     struct sim *s = run->sim;
-    const struct hardware_spec spec = {
-        .cpu_slowdown = 1,
-        .sync_us = 2 * SIM_MILLISECOND,
-        .disk_rate = 200000000,
-        .disk_size = disks_mib[sim_below(s, 4)] * SIM_MIB,
-        .has_ballast = true,
-        .memory_limit = 384 * SIM_MIB,
-        .memory_fixed = 32 * SIM_MIB,
-        .latency_us = SIM_MILLISECOND,
-        .link_rate = 1000000000 / 8};
+    const struct hardware_spec spec = {.cpu_slowdown = 1,
+                                       .sync_us = 2 * SIM_MILLISECOND,
+                                       .disk_rate = 200000000,
+                                       .disk_size =
+                                           disks_mib[sim_below(s, 4)] * SIM_MIB,
+                                       .has_ballast = true,
+                                       .memory_limit = 384 * SIM_MIB,
+                                       .memory_fixed = 32 * SIM_MIB,
+                                       .latency_us = SIM_MILLISECOND,
+                                       .link_rate = 1000000000 / 8};
     s->opt.nodes = draws(run, 2) ? 1 : 3;
     sim_begin(s);
     s->calm = true;

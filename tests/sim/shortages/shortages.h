@@ -40,8 +40,8 @@ struct shortage_job {
 };
 
 struct shortage_order {
-    uint64_t due_at;    /* 0: its time-out has not been acknowledged */
-    uint64_t pay_at;    /* of the next try; 0: its customer does not pay */
+    uint64_t due_at; /* 0: its time-out has not been acknowledged */
+    uint64_t pay_at; /* of the next try; 0: its customer does not pay */
     bool is_paid, is_closed;
 };
 

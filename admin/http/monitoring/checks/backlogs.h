@@ -9,7 +9,7 @@
 /* Zero-initialised is valid. It must outlive the server's jobs. */
 struct backlog_checks {
     /* The caller sets these from a sample of the state machine. */
-    bool may_have_risks;   /* see space_may_have_risks() */
+    bool may_have_risks; /* see space_may_have_risks() */
 
     struct backlog_survey survey; /* the last complete one */
     bool surveying;

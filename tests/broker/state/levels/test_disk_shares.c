@@ -99,7 +99,7 @@ Test(disk_shares, an_undeclared_queue_first_gives_up_its_old_letters)
     open_at_level(DISK_SHARES_LEVEL);
     start("durable=true");
     cr_assert_eq(fill("t/a", 50), 50);
-    pass_ms(SHARE_DEAD_LETTER_AGE_S * UINT64_C(1000) + 1000);
+    pass_ms((uint64_t)SHARE_DEAD_LETTER_AGE_S * 1000 + 1000);
     cr_assert_eq(read_letters(GROUP), 50);
     unsigned count = fill("t/a", 400);
     pass_ms(61000);
