@@ -18,6 +18,7 @@ from two_users import NOT_AUTHORIZED, TwoUsersCase
 from webserver import WebServer
 
 NAME = Certificates.CLIENT_NAME
+TOPIC_NAME_INVALID = 0x90
 NUMBERS = [str(i) for i in range(20)]
 LOOKUP = b"\x26" + mqtt.text("retained-lookup") + mqtt.text("true")
 
@@ -187,6 +188,16 @@ class RemovalTest(RemovalCase):
         path = "/mqtt/delayed/names/t?owner=mqtt:" + self.user
         self.assertEqual(self.get(path)["payload"], "b2xk")
         self.call(204, "DELETE", path)
+
+    def test_a_new_user_cannot_duplicate_an_order_of_the_old_one(self):
+        """Its payment would cancel only the duplicate, and the original would close the order."""
+        schedule = f"$delayed/900;id=t;once/common/{self.name}"
+        self.assertEqual(self.connect(self.user).publish(schedule, "old", 1).reason, 0)
+        self.remove()
+        self.add_user(self.user)
+        client = self.connect(self.user)
+        self.assertEqual(client.publish(schedule, "new", 1).reason, TOPIC_NAME_INVALID)
+        self.assertEqual(client.publish(schedule + "/other", "new", 1).reason, 0)
 
     def test_the_user_leaves_its_tenant_unless_that_opens_the_queues(self):
         tenant = "/tenants/" + self.name

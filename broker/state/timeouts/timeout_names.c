@@ -291,8 +291,13 @@ static bool is_settled_by_rival(const struct machine *m,
 static bool is_pending_rival(const void *ctx, const struct delayed_view *v)
 {
     const struct rival_search *s = ctx;
-    return is_within_reach(s->name, v) &&
-           tenants_may_collide(s->m, s->name->owner, delayed_owner_of(v));
+    const struct delayed_owner owner = delayed_owner_of(v);
+    if (!is_within_reach(s->name, v)) {
+        return false;
+    }
+    return delayed_owner_equal(owner, s->name->owner)
+               ? is_from_predecessor(&(struct name_lookup){s->m, s->name}, v)
+               : tenants_may_collide(s->m, s->name->owner, owner);
 }
 
 bool timeout_name_has_rival(const struct machine *m,

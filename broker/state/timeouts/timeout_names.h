@@ -44,7 +44,8 @@ struct name_end timeout_name_end_and_owner(const struct machine *m,
                                            uint64_t now_ms,
                                            struct delayed_owner *owner);
 /* Has another login a pending or settled time-out with this name and topic?
- * See tenants_may_collide(). Only for apply. Settlements count from
+ * See tenants_may_collide(). A removed login of the owner's name counts while
+ * its time-out is pending. Only for apply. Settlements count from
  * TIMEOUT_GUARDS_LEVEL on, and within the name's mount point. */
 bool timeout_name_has_rival(const struct machine *m,
                             const struct timeout_name *n);
