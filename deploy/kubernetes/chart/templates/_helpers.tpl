@@ -61,7 +61,7 @@ of a release that lacks it, whose clients it could lock out. */}}
 {{- $subject := regexMatch (print $option "(check_subject\\s|claim[ \\t].*%u)") (replace "%%" "" .) }}
 {{- $audience := regexMatch (print $option "(check_audience|claim[ \\t]+aud)\\s") . }}
 {{- if and (regexMatch "^\"?(\\S*/)?jwt(\\.so)?\"?(\\s|$)" .) (not (and $subject $audience)) }}
-{{- $_ := set $questions "config.jwt" "the installed release may accept tokens that this one refuses, so its clients could be locked out; in the values config and listeners.NAME.config, give each jwt plugin 'plugin_opt_claim sub %u' or 'plugin_opt_check_subject false', and also 'plugin_opt_claim aud AUDIENCE' or 'plugin_opt_check_audience false' (true, if the tokens have no aud)" }}
+{{- $_ := set $questions "config.jwt" "the installed release may accept tokens that this one refuses, so its clients could be locked out; in the values config and listeners.NAME.config, give each jwt plugin 'plugin_opt_claim sub %u' or 'plugin_opt_check_subject false', and also 'plugin_opt_claim aud AUDIENCE' or 'plugin_opt_check_audience false' (true, if the tokens have no aud); if clients send no user name and set time-outs, choose 'plugin_opt_check_subject false', or their payments cannot cancel those time-outs" }}
 {{- end }}
 {{- end }}
 {{- toJson $questions }}
