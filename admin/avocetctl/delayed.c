@@ -81,6 +81,25 @@ static void strip_owner(json_t *row)
     }
 }
 
+static void add_progress(json_t *row)
+{
+    const json_t *set = json_object_get(row, "job_set");
+    json_int_t size = json_integer_value(json_object_get(set, "size"));
+    json_int_t left = json_integer_value(json_object_get(set, "unfinished"));
+    if (set != NULL) {
+        json_object_set_new(row, "jobs",
+                            json_sprintf("%lld of %lld",
+                                         (long long)(size - left),
+                                         (long long)size));
+    }
+}
+
+static void edit_timeout(json_t *row)
+{
+    strip_owner(row);
+    add_progress(row);
+}
+
 static int list_messages(const struct control *c, control_edit_fn *edit)
 {
     static const struct column columns[] = {{"MSGID", "msgid"},
@@ -93,6 +112,7 @@ static int list_messages(const struct control *c, control_edit_fn *edit)
                                             {"TIMES", "delayed_times"},
                                             {"PUBLISHER", "from_clientid"},
                                             {"OWNER", "owner"},
+                                            {"JOBS", "jobs"},
                                             {"PAYLOAD", "payload"}};
     struct filters f;
     int rc = USAGE;
@@ -109,12 +129,12 @@ static int list_messages(const struct control *c, control_edit_fn *edit)
 
 int delayed_list_messages(const struct control *c)
 {
-    return list_messages(c, NULL);
+    return list_messages(c, c->json ? NULL : add_progress);
 }
 
 int timeouts_list(const struct control *c)
 {
-    return list_messages(c, c->json ? NULL : strip_owner);
+    return list_messages(c, c->json ? NULL : edit_timeout);
 }
 
 /* The path of the message that the first word names; it wants a node: the one
@@ -506,6 +526,7 @@ static int call_timeout(const struct control *c, const char *method,
     } else if (rc == DONE && r.body != NULL && c->json) {
         control_print_json(r.body);
     } else if (rc == DONE && r.body != NULL) {
+        add_progress(r.body);
         table_print_object(stdout, r.body);
     } else if (rc == DONE && !c->json) {
         puts("done");

@@ -400,6 +400,16 @@ int ctl_groups_retry(const struct control *c)
     return change_messages(c, "POST", path, NULL, "retried");
 }
 
+int groups_show_job(const struct control *c)
+{
+    char *query = control_path("/job?id=", c->words[1], "");
+    char *path = control_path(GROUPS "/", c->words[0], query);
+    int rc = control_get_object(c, path);
+    mem_free(path);
+    mem_free(query);
+    return rc;
+}
+
 int groups_delete_job(const struct control *c)
 {
     return change_messages(c, "DELETE", job_path(c, ""), NULL, "deleted");

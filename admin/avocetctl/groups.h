@@ -18,6 +18,7 @@ int groups_queue(const struct control *c);
 int groups_inflight(const struct control *c);
 int groups_keys(const struct control *c);
 int ctl_groups_retry(const struct control *c);
+int groups_show_job(const struct control *c);
 int groups_delete_job(const struct control *c);
 
 int dead_letters_list(const struct control *c);

@@ -170,6 +170,10 @@ static bool print_lost_rows(const struct salvage_report *state)
         [ROW_RETAINED_GONE] =
             "list(s) of removed or replaced retained messages, "
             "which may return, or be reported as lost",
+        [ROW_JOB_SET] = "job set(s), whose follow-up jobs come at their "
+                        "deadlines, without counts",
+        [ROW_LATEST] = "topic(s) of queues with latest_only, and perhaps their "
+                       "newest jobs",
     };
     bool any = false;
     for (size_t table = 0; table < TABLE_MAX; table++) {

@@ -262,6 +262,7 @@ const struct route http_routes[] = {
            api_jobs_retry_all),
     CHANGE(HTTP_POST, JOB "/retry", ROUTE_FRESH, api_jobs_retry),
     CHANGE(HTTP_DELETE, JOB, ROUTE_FRESH, api_jobs_delete),
+    READ("/shared_groups/{subscription}/job", ROUTE_FRESH, api_jobs_look_up),
     READ("/shared_groups/{subscription}/keys", ROUTE_FRESH, api_groups_keys),
     READ("/shared_groups/{subscription}/inflight", ROUTE_FRESH,
          api_groups_inflight),

@@ -297,6 +297,12 @@
 /* A backlog with its dead letters has a share of the disk, and no fixed size.
  * At that share, only a queue refuses publishers. */
 #define DISK_SHARES_LEVEL 10U
+/* A job set counts its jobs, and publishes a follow-up job. */
+#define JOB_SETS_LEVEL 10U
+/* The policy `latest_only` replaces a waiting job with a newer one. */
+#define LATEST_ONLY_LEVEL 10U
+/* The history records the id of a job. */
+#define HISTORY_JOB_ID_LEVEL 10U
 /* All nodes know the mesh's lag notices and probes. */
 #define MESH_LAG_LEVEL 10U
 /* A session records whether its user name was checked, and is then that user's.

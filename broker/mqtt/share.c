@@ -173,6 +173,7 @@ static const struct word {
     {WORD(job_properties, WORD_BOOL, 3)},
     {WORD(durable, WORD_BOOL, DURABLE_POLICY_LEVEL), .keyword = SHARE_DURABLE},
     {WORD(allow_qos0, WORD_BOOL, QOS0_MEMBERS_LEVEL)},
+    {WORD(latest_only, WORD_BOOL, LATEST_ONLY_LEVEL)},
 };
 #define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
 

@@ -78,6 +78,8 @@ struct share_policy {
     bool durable; /* the group has the defaults of a $queue */
     /* Needs QOS0_MEMBERS_LEVEL. */
     bool allow_qos0; /* members at QoS 0 get the jobs of a declared queue */
+    /* Needs LATEST_ONLY_LEVEL. */
+    bool latest_only; /* a job replaces the waiting one of its topic */
 
     /* These two: see share_acks.h. */
     bool bars_qos0;           /* members at QoS 0 get no stored job */

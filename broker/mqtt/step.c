@@ -39,8 +39,8 @@ static const struct {
     [STEP_NEEDS_KEY] = {REASON_TOPIC_NAME_INVALID,
                         "delayed-cancel requires dedup-id"},
     [STEP_NEEDS_QOS] = {REASON_TOPIC_NAME_INVALID,
-                        "dedup-id, job-ack and delayed-cancel require QoS 1 "
-                        "or 2"},
+                        "job-set, dedup-id, job-ack and delayed-cancel "
+                        "require QoS 1 or 2"},
     [STEP_IN_WILL] = {REASON_TOPIC_NAME_INVALID,
                       "a will cannot use dedup-id, job-ack or delayed-cancel"},
     [STEP_SCHEDULE_OVER] = {REASON_TOPIC_NAME_INVALID,
@@ -125,6 +125,27 @@ static const struct {
     [STEP_ATTEMPT_OVER] = {REASON_NOT_AUTHORIZED,
                            "if-job-unfinished: this attempt has ended, and the "
                            "job has returned to its queue"},
+    [STEP_BAD_SET] = {REASON_TOPIC_NAME_INVALID,
+                      "open a job set with job-set-size (0 to 1000000) on a "
+                      "named delayed message that has a payload and does not "
+                      "repeat; add a job without a delay, with job-set and "
+                      "job-set-index; use neither with job-ack or "
+                      "delayed-cancel"},
+    [STEP_SET_LEVEL] = {REASON_TOPIC_NAME_INVALID,
+                        "job sets are available once all nodes are upgraded"},
+    [STEP_SET_NOT_OPEN] = {REASON_IMPLEMENTATION_SPECIFIC,
+                           "job-set: no job set of this name is open"},
+    [STEP_SET_INDEX] = {REASON_TOPIC_NAME_INVALID,
+                        "job-set-index: add the jobs in order, from 0 to the "
+                        "set's size less 1; an earlier one may have been "
+                        "refused"},
+    [STEP_SET_AMBIGUOUS] = {REASON_TOPIC_NAME_INVALID,
+                            "job-set: several queues store this topic, but a "
+                            "set counts one; use a topic of a single queue"},
+    [STEP_SET_NAME_IN_USE] = {REASON_TOPIC_NAME_INVALID,
+                              "a job set cannot be resized, replaced or "
+                              "settled, and cannot replace a time-out; use "
+                              "another name, or cancel this one"},
 };
 
 uint8_t step_refusal_code(enum step_refusal refusal)
@@ -185,6 +206,33 @@ static enum step_refusal set_result(struct step *step, struct bytes topic)
                                                               : STEP_BAD_RESULT;
 }
 
+enum step_refusal step_set_job_set(struct step *step, struct bytes name)
+{
+    if (!schedule_id_valid(name) || !utf8_valid(name) ||
+        set_text(&step->set.name, name) != STEP_OK) {
+        return STEP_BAD_SET;
+    }
+    if (step->set.action == JOB_SET_NONE) {
+        step->set.action = JOB_SET_READ; /* unless an index follows */
+    }
+    return STEP_OK;
+}
+
+enum step_refusal step_set_job_set_number(struct step *step,
+                                          enum job_set_action action,
+                                          uint64_t number)
+{
+    struct job_set_request *set = &step->set;
+    bool has_number = set->action == JOB_SET_OPEN || set->action == JOB_SET_ADD;
+    if (number > JOB_SET_SIZE_MAX ||
+        (has_number && (set->action != action || set->number != number))) {
+        return STEP_BAD_SET;
+    }
+    set->action = action;
+    set->number = (uint32_t)number;
+    return STEP_OK;
+}
+
 /* ---- topics */
 
 /* The topic without $delayed/DELAY/. */
@@ -230,11 +278,31 @@ static inline bool is_named(const struct property *p, const char *name)
            memcmp(p->value.p, name, strlen(name)) == 0;
 }
 
+static inline bool is_of_set(const struct property *p)
+{
+    return is_named(p, JOB_SET_PROPERTY) ||
+           is_named(p, JOB_SET_INDEX_PROPERTY) ||
+           is_named(p, JOB_SET_SIZE_PROPERTY);
+}
+
+static enum step_refusal parse_set(struct step *step, const struct property *p)
+{
+    if (is_named(p, JOB_SET_PROPERTY)) {
+        return step_set_job_set(step, p->pair);
+    }
+    enum job_set_action action =
+        is_named(p, JOB_SET_SIZE_PROPERTY) ? JOB_SET_OPEN : JOB_SET_ADD;
+    uint64_t number = decimal_parse(p->pair);
+    return number != 0 || bytes_equal_str(p->pair, "0")
+               ? step_set_job_set_number(step, action, number)
+               : STEP_BAD_SET;
+}
+
 static bool is_condition(const struct property *p)
 {
     return is_named(p, STEP_JOB_PROPERTY) || is_named(p, STEP_GUARD_PROPERTY) ||
            is_named(p, STEP_CANCEL_PROPERTY) ||
-           is_named(p, STEP_REQUIRED_PROPERTY);
+           is_named(p, STEP_REQUIRED_PROPERTY) || is_of_set(p);
 }
 
 static bool is_bad_expiry(const struct property *p)
@@ -265,6 +333,8 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
             refusal = set_result(step, p.pair);
         } else if (is_bad_expiry(&p)) {
             refusal = STEP_BAD_EXPIRY;
+        } else if (is_of_set(&p)) {
+            refusal = parse_set(step, &p);
         } else if (p.id == PROPERTY_USER) {
             step->misspelt_key |= typo_matches(p.value, STEP_KEY_PROPERTY);
             step->misspelt_cancel |=
@@ -272,6 +342,13 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
         }
     }
     return refusal;
+}
+
+/* Apply checks the schedule, which other fields and properties complete. */
+static bool is_valid_set(const struct step *step)
+{
+    return step->job == 0 && step->cancel.len == 0 &&
+           (step->set.action == JOB_SET_OPEN) == (step->set.name.len == 0);
 }
 
 enum step_refusal step_check(const struct step *step, struct bytes topic,
@@ -286,13 +363,18 @@ enum step_refusal step_check(const struct step *step, struct bytes topic,
     if (step_is_empty(step)) {
         return STEP_OK;
     }
-    if (step->result.len > 0 && step->key.len == 0 && step->job == 0) {
+    if (step->result.len > 0 && step->key.len == 0 && step->job == 0 &&
+        step->set.action == JOB_SET_NONE) {
         return STEP_BAD_RESULT;
     }
     if (qos == 0) {
         return STEP_NEEDS_QOS;
     }
-    if (step->needs_group &&
+    bool has_set = step->set.action != JOB_SET_NONE;
+    if (has_set && !is_valid_set(step)) {
+        return STEP_BAD_SET;
+    }
+    if (step->needs_group && !has_set &&
         (step->key.len == 0 || topic_starts_with(topic, "$delayed"))) {
         return STEP_BAD_REQUIRED;
     }
@@ -324,7 +406,8 @@ void step_put_forwarded(struct buf *out, const struct step *step,
 {
     bool key_is_listed = (uintptr_t)step->key.p - (uintptr_t)list.p < list.len;
     if (key_is_listed && step->job == 0 && step->cancel.len == 0 &&
-        !step->needs_group && step->result.len == 0) {
+        !step->needs_group && step->result.len == 0 &&
+        step->set.action == JOB_SET_NONE) {
         buf_add(out, list.p, list.len);
         return;
     }

@@ -7,12 +7,14 @@
  *   delayed-cancel                 cancels the delayed message of this name
  *   job-required                   a durable group must store the message
  *   job-result-topic               removes the value that this topic has kept
+ *   job-set, job-set-size          see job_set.h
  *
  * This file has the syntax and the reasons for a refusal. Pure. */
 #ifndef BROKER_MQTT_STEP_H
 #define BROKER_MQTT_STEP_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/job_set.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -73,6 +75,13 @@ enum step_refusal {
     STEP_RESULT_UNAVAILABLE,
     STEP_RETAINED_FULL,
     STEP_ATTEMPT_OVER,
+    /* Only for the requests of job_set.h. */
+    STEP_BAD_SET,
+    STEP_SET_LEVEL,
+    STEP_SET_NOT_OPEN,
+    STEP_SET_INDEX,
+    STEP_SET_AMBIGUOUS,
+    STEP_SET_NAME_IN_USE, /* it may be no step */
     STEP_REFUSALS
 };
 /* The MQTT reason code and the reason string. Not for STEP_OK. */
@@ -91,18 +100,25 @@ struct step {
     uint64_t job;
     bool keeps_job; /* `job` is from if-job-unfinished */
     bool needs_group;
+    struct job_set_request set;
     bool misspelt_key, misspelt_cancel; /* such as dedup_id, delayedCancel */
 };
 static inline bool step_is_empty(const struct step *step)
 {
     return step->key.len == 0 && step->cancel.len == 0 && step->job == 0 &&
-           !step->needs_group && step->result.len == 0;
+           !step->needs_group && step->result.len == 0 &&
+           step->set.action == JOB_SET_NONE;
 }
 
-/* These four add to `step`. A value that differs from an earlier one is
+/* These six add to `step`. A value that differs from an earlier one is
  * STEP_CONFLICT. */
 enum step_refusal step_set_key(struct step *step, struct bytes key);
 enum step_refusal step_set_cancel(struct step *step, struct bytes name);
+enum step_refusal step_set_job_set(struct step *step, struct bytes name);
+/* `action` is JOB_SET_OPEN for a size, and JOB_SET_ADD for an index. */
+enum step_refusal step_set_job_set_number(struct step *step,
+                                          enum job_set_action action,
+                                          uint64_t number);
 /* Removes $dedup/KEY/ from a valid topic name, if it starts with that. */
 enum step_refusal step_parse_topic(struct step *step, struct bytes *topic);
 /* `list` is a validated property list. */

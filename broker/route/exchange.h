@@ -77,7 +77,8 @@ struct exchange_batch {
         bool routed, only_unretained, missed, ignored;
         uint8_t refusal, timeout_state; /* the same */
         bool duplicate;                 /* the same */
-        bool unlogged;                /* answered without being proposed */
+        bool unlogged;                  /* answered without being proposed */
+        bool has_counts;       /* its cause is a struct job_set_counts */
         uint32_t fanout_bytes; /* unless 0, an exchange_fanout has the result */
         uint64_t id;
         uint32_t cause;      /* 1 + its offset in `causes`; 0: none */

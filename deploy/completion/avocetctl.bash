@@ -131,7 +131,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="list set show history move fire cancel" ;;
-        queues) next="list show jobs inflight keys set pause resume unset retry delete-message delete move purge" ;;
+        queues) next="list show jobs inflight keys set pause resume unset job retry delete-message delete move purge" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="list delete resume" ;;

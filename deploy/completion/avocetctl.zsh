@@ -16,7 +16,7 @@ _avocetctl_argument() {
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
     timeouts) _values 'subcommand' list set show history move fire cancel ;;
-    queues) _values 'subcommand' list show jobs inflight keys set pause resume unset retry delete-message delete move purge ;;
+    queues) _values 'subcommand' list show jobs inflight keys set pause resume unset job retry delete-message delete move purge ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     bridges) _values 'subcommand' list delete resume ;;
@@ -112,7 +112,7 @@ _avocetctl() {
             delayed\:"list, show, cancel, move"
             timeouts\:"list, set, show, history, move, fire, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
-            queues\:"list, show, jobs, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge"
+            queues\:"list, show, jobs, inflight, keys, set, pause, resume, unset, job, retry, delete-message, delete, move, purge"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             bridges\:"list, delete, resume"

@@ -583,6 +583,8 @@ class AdminTest(unittest.TestCase):
                 self.populate_bridges(node)
             if pattern.endswith("/density"):
                 path += "?due_from=%2B0&due_to=%2B3600"
+            if pattern.endswith("}/job"):
+                path += "?id=order-17"
             if pattern == "/shared_groups/{subscription}/keys":
                 path = self.populate_keys(node)
             if pattern == "/shared_groups/{subscription}/inflight":

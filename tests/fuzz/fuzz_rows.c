@@ -221,7 +221,8 @@ static const struct tables_view *sound_disk(bool is_upgraded)
         for (size_t i = 0; i < disk.n; i++) {
             tables |= 1u << disk.rows[i].table;
         }
-        assert(tables == (1u << ROW_TABLES) - 1);
+        unsigned later = is_upgraded ? 0 : 1u << ROW_JOB_SET | 1u << ROW_LATEST;
+        assert((tables | later) == (1u << ROW_TABLES) - 1);
         disks[is_upgraded] = disk;
     }
     return &disks[is_upgraded];

@@ -40,7 +40,8 @@ static const char *const values[] = {
     "declared=true max_age_s=2 on_max_age=dead_letter paused=true history=true",
     "max_inflight=1 on_reject=retry ordered=true strategy=hash_topic",
     "max_deliveries=0 retry_min_s=0",
-    "durable=false"};
+    "durable=false",
+    "declared=true latest_only=true on_reject=retry"};
 
 /* What a step is about. */
 struct cue {
@@ -280,6 +281,14 @@ static struct command_publish step_of(struct machine *m, const struct cue *c)
 {
     struct command_publish p = publish_of(c);
     p.message.qos = p.message.qos > 0 ? p.message.qos : 1;
+    if ((c->which & 60) == 32) {
+        p.step.set = (struct job_set_request){
+            p.delayed   ? JOB_SET_OPEN
+            : bit(c, 7) ? JOB_SET_READ
+                        : JOB_SET_ADD,
+            c->how & 3u, bytes_str(bit(c, 4) ? "name" : "set")};
+        return p;
+    }
     if ((c->which & 4) != 0) {
         p.step.job = jobs_of(m, c).id;
     }

@@ -270,6 +270,40 @@ static void count_struck(void *ctx, const struct row *row)
               container_of(row, const struct group_entry, row)->strikes > 0;
 }
 
+/* A set of three, whose second job waits in the row of its topic while the
+ * first one is on disk. */
+static void add_job_set(struct machine *m, struct machine_at *at)
+{
+    const struct command job = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = UINT32_MAX,
+                    .message = {.topic = bytes_str("latest/head"), .qos = 1}}};
+    struct command commands[] = {
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str(SHARE_SETTING "/l/latest/#"),
+                     bytes_str("declared=true latest_only=true")}},
+        job,
+        {.type = COMMAND_STEP,
+         .publish = {.delayed = true,
+                     .delay = 9000,
+                     .delayed_id = bytes_str("set"),
+                     .expiry_s = UINT32_MAX,
+                     .step.set = {.action = JOB_SET_OPEN, .number = 3},
+                     .message = {.topic = bytes_str("q"),
+                                 .payload = bytes_str("x"),
+                                 .qos = 1}}},
+        job,
+        job};
+    for (uint32_t i = 0; i < 2; i++) {
+        struct command *add = &commands[3 + i];
+        add->type = COMMAND_STEP;
+        add->publish.message.topic = bytes_str("latest/lane");
+        add->publish.step.set =
+            (struct job_set_request){JOB_SET_ADD, i, bytes_str("set")};
+    }
+    apply_all(m, at, commands, COUNT(commands));
+}
+
 void scene_upgrade(struct machine *m, struct machine_at *at)
 {
     static const struct scene_step steps[] = {
@@ -294,6 +328,7 @@ void scene_upgrade(struct machine *m, struct machine_at *at)
     unsigned struck = 0;
     groups_rows(machine_groups(m), count_struck, &struck);
     assert(struck > 0);
+    add_job_set(m, at);
 }
 
 static bool on_subscription(void *ctx, const struct machine_subscription *s)

@@ -176,7 +176,7 @@ class Group(Receiver):
         bars_qos0 = (self.declared or policy.get("durable")) and not (
             self.stream or policy.get("allow_qos0"))
         return (super().may_drop() or (self.has_qos0_member and not bars_qos0)
-                or policy.get("overflow", "reject") != "reject"
+                or policy.get("overflow", "reject") != "reject" or policy.get("latest_only")
                 or ("max_age_s" in policy and policy.get("on_max_age") != "dead_letter")
                 or (not self.declared and (self.has_guest or (self.stream and may_end))))
 

@@ -46,6 +46,7 @@ EXCUSED_PROPERTIES = {
     "it is the check of job-ack; see tests/jobs/test_steps.py": ["if-job-unfinished"],
     "it writes retained messages; see J9 of tests/sim, and tests/jobs/test_result_topics.py": [
         "job-result-topic", "retained-expiry"],
+    "the simulator's machine `sets` draws them": ["job-set", "job-set-index", "job-set-size"],
 }
 
 

@@ -70,6 +70,7 @@ extern const struct sim_machine sim_mqtt;
 extern const struct sim_machine sim_progress;
 extern const struct sim_machine sim_jobs;
 extern const struct sim_machine sim_streams;
+extern const struct sim_machine sim_sets;
 extern const struct sim_machine sim_clocks;
 extern const struct sim_machine sim_order;
 extern const struct sim_machine sim_shortages;
@@ -137,6 +138,7 @@ struct sim_totals {
     uint64_t stream_evictions;
     uint64_t scenes; /* of sim_order */
     uint64_t refused_payments; /* of sim_shortages */
+    uint64_t sets; /* follow-ups in sim_sets */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

@@ -1,6 +1,6 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
  *     [--machine append|mqtt|jobs|streams|clocks|mistakes|elections|order|
- *                shortages]
+ *                shortages|sets]
  *     [--disks] [--damage] [--flaps] [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
@@ -15,8 +15,8 @@
  * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. Every tenth is a progress run, every
  * tenth a jobs run, about every tenth a mistakes run, and every 25th a streams
- * run. Clocks, elections and order runs each have every 20th seed. Links flap
- * in every fourth. A run that fails is printed as a line for the file.
+ * run. Clocks, elections, order and sets runs each have every 20th seed. Links
+ * flap in every fourth. A run that fails is printed as a line for the file.
  */
 #include "tests/sim/sim.h"
 
@@ -66,7 +66,7 @@ static const struct sim_machine *machine_named(const char *name)
     static const struct sim_machine *const machines[] = {
         &sim_append, &sim_mqtt,     &sim_jobs,     &sim_streams,
         &sim_clocks, &sim_mistakes, &sim_progress, &sim_elections,
-        &sim_order,  &sim_shortages};
+        &sim_order,  &sim_shortages, &sim_sets};
     for (size_t i = 0; i < sizeof machines / sizeof *machines; i++) {
         if (strcmp(name, machines[i]->name) == 0) {
             return machines[i];
@@ -126,12 +126,13 @@ static void run_seed(const struct wish *w, uint64_t seed)
     struct sim_options opt = w->opt;
     opt.seed = seed;
     if (opt.machine == NULL) {
-        opt.machine = seed % 5 < 2     ? &sim_mqtt
-                      : seed % 10 == 7 ? &sim_progress
-                      : seed % 10 == 3 ? &sim_jobs
-                      : seed % 20 == 8 ? &sim_clocks
-                      : seed % 25 == 4 ? &sim_streams
-                      : seed % 20 == 2 ? &sim_elections
+        opt.machine = seed % 20 == 14   ? &sim_sets
+                      : seed % 5 < 2    ? &sim_mqtt
+                      : seed % 10 == 7  ? &sim_progress
+                      : seed % 10 == 3  ? &sim_jobs
+                      : seed % 20 == 8  ? &sim_clocks
+                      : seed % 25 == 4  ? &sim_streams
+                      : seed % 20 == 2  ? &sim_elections
                       : seed % 20 == 18 ? &sim_order
                       : seed % 10 == 9 ? &sim_mistakes
                                        : &sim_append;
@@ -224,6 +225,7 @@ static void totals_print(void)
         {"evicted", t->stream_evictions},
         {"scenes", t->scenes},
         {"refused payments", t->refused_payments},
+        {"follow-ups of job sets", t->sets},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         printf("%s%" PRIu64 " %s", i == 0 ? "" : ", ", rows[i].count,

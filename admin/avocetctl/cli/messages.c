@@ -128,7 +128,8 @@ const struct ctl_command commands_messages[] = {
         .run = timeouts_list,
         .summary = "List pending time-outs, the next one due first",
         .details =
-            "Delayed messages without a name are listed too.\n" HELP_TIME,
+            "Delayed messages without a name are listed too. For a job set, "
+            "JOBS says how many of its jobs have ended.\n" HELP_TIME,
         .examples = "avocetctl timeouts list --topic 'orders/#' --to +1h",
     },
     {
@@ -328,6 +329,16 @@ const struct ctl_command commands_messages[] = {
         .details = "A declared $queue without consumers is deleted if it is "
                    "empty. With jobs, it stays as an undeclared one.",
         .examples = "avocetctl queues unset '$share/workers/jobs'",
+    },
+    {
+        .name = "queues job",
+        .arguments = "SUBSCRIPTION ID",
+        .run = groups_show_job,
+        .summary = "Show whether a job waits, runs, is done or is dead",
+        .details = "ID is the job's deduplication key, or the job id that its "
+                   "consumer gets. A job that has ended is found only if the "
+                   "queue has history=true.",
+        .examples = "avocetctl queues job '$queue/labels/#' label-4711",
     },
     {
         .name = "queues retry",

@@ -21,6 +21,7 @@ const OTHERS = {
   fair: FLAG,
   history: FLAG,
   job_properties: FLAG,
+  latest_only: FLAG,
   keep_dead_letters: FLAG,
   redeliver_qos2: FLAG,
   allow_qos0: FLAG,

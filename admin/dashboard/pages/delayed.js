@@ -50,6 +50,11 @@ const pinOf = (m) => ({
 
 /* ---- the list */
 
+const progressOf = ({size, unfinished, failed}) => [
+  badge(t("jobset.progress", {ended: number(size - unfinished), size: number(size)}), "blue"),
+  failed > 0 && [" ", badge(t("jobset.failed", {n: number(failed)}), "bad")],
+];
+
 /** The options of its table. */
 function messageList(refresh) {
   return {
@@ -79,6 +84,7 @@ function messageList(refresh) {
         show: (m) => [
           h("div", {}, m.delayed_id ? historyOf(m.delayed_id, shortName(m.delayed_id)) : "–"),
           m.owner && h("small", {}, m.owner),
+          m.job_set && h("div", {}, progressOf(m.job_set)),
         ],
       },
       {

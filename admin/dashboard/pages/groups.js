@@ -6,6 +6,7 @@ import {endGroupDialog} from "../lib/group_end.js";
 import {groupsPanel, kindBadges, members} from "../lib/group_table.js";
 import {effectivePolicy, waitBadge, waitRemedy} from "../lib/group_wait.js";
 import {groupCharts} from "../lib/history.js";
+import {findJobButton} from "../lib/job_lookup.js";
 import {errorSummary, payloadColumn, topicColumn} from "../lib/messages.js";
 import {may} from "../lib/permissions.js";
 import {isWideScope, policyDialog, strategyName} from "../lib/policy.js";
@@ -209,6 +210,8 @@ function groupPage(page, subscription) {
   const move = button(t("groupend.move"), () => endGroupDialog(group, "move"));
   const remove = button(t("groupend.delete"), () => endGroupDialog(group, "delete"));
   const testJob = button(t("publish.job"), () => testJobDialog(group));
+  const findJob = findJobButton(subscription);
+  findJob.hidden = true;
   testJob.hidden = pause.hidden = resume.hidden = unexempt.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
   const held = heldJobs(subscription);
@@ -236,11 +239,12 @@ function groupPage(page, subscription) {
     retryAll.hidden = !mayUse || !group.retrying;
     move.hidden = remove.hidden = group.member_count !== 0 || group.group.startsWith("$sink.");
     charts.element.hidden = !group.durable;
+    findJob.hidden = !mayUse || !group.durable;
     queuePanel.hidden = heldPanel.hidden = !mayUse || !(group.durable || group.unfinished > 0);
     if (!queuePanel.hidden) await Promise.all([queue.refresh(), held.refresh(), keys.refresh()]);
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
-  page.aside(api.mayChange() && [
+  page.aside(findJob, api.mayChange() && [
     pause,
     resume,
     unexempt,

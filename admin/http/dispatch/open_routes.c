@@ -38,6 +38,7 @@ static const struct {
     {GROUP "/messages/{job}/retry", HTTP_POST, SCOPE_GROUP},
     {GROUP "/monitor", HTTP_GET, SCOPE_GROUP_COUNTS},
     {GROUP "/inflight", HTTP_GET, SCOPE_GROUP},
+    {GROUP "/job", HTTP_GET, SCOPE_GROUP},
     {GROUP "/keys", HTTP_GET, SCOPE_GROUP},
     {GROUP "/pause", HTTP_POST, SCOPE_GROUP},
     {GROUP "/resume", HTTP_POST, SCOPE_GROUP},

@@ -11,6 +11,7 @@
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
+#include "broker/state/commands/sets.h"
 #include "broker/state/timeouts/settler.h"
 #include "broker/state/timeouts/timeout_names.h"
 
@@ -30,11 +31,13 @@ struct delayed_row {
     uint32_t every_s, left;
     uint64_t until_ms;
     uint64_t payload_size;
+    bool is_set;
+    struct job_set_counts counts;
 };
 
 /* `payload` is the part of the message's payload that is shown. */
-static void row_put(struct buf *out, const struct delayed_view *v,
-                    struct bytes payload)
+static void row_put(struct buf *out, const struct machine *m,
+                    const struct delayed_view *v, struct bytes payload)
 {
     const struct message_row row = {
         .id = v->id,
@@ -58,6 +61,10 @@ static void row_put(struct buf *out, const struct delayed_view *v,
     buf_add_u32(out, v->left);
     buf_add_u64(out, v->until_ms);
     buf_add_uvarint(out, v->message.payload.len);
+    struct job_set_counts counts;
+    bool is_set = machine_set_counts(m, v->id, &counts);
+    buf_add_u8(out, is_set);
+    buf_add(out, &counts, is_set ? sizeof counts : 0);
 }
 
 static struct bytes payload_up_to(const struct delayed_view *v, size_t max)
@@ -80,6 +87,11 @@ static bool row_next(struct reader *r, struct delayed_row *out)
     out->left = reader_u32(r);
     out->until_ms = reader_u64(r);
     out->payload_size = reader_uvarint(r);
+    out->is_set = reader_u8(r) != 0;
+    if (out->is_set) {
+        memcpy(&out->counts, reader_bytes(r, sizeof out->counts).p,
+               sizeof out->counts);
+    }
     return !r->failed;
 }
 
@@ -101,6 +113,19 @@ static json_t *owner_json(struct delayed_owner owner)
     json_t *value = text.len > 0 ? json_bytes(buf_bytes(&text)) : json_null();
     buf_close(&text);
     return value;
+}
+
+static json_t *counts_json(const struct job_set_counts *counts)
+{
+    json_t *o = json_object();
+    set(o, "state", json_string(job_set_state_name(counts->state)));
+    set(o, "size", json_uint(counts->size));
+    set(o, "added", json_uint(counts->added));
+    set(o, "done", json_uint(counts->done));
+    set(o, "failed", json_uint(counts->failed));
+    set(o, "cancelled", json_uint(counts->cancelled));
+    set(o, "unfinished", json_uint(counts->unfinished));
+    return o;
 }
 
 static json_t *row_json(struct http *h, const struct delayed_row *row,
@@ -126,6 +151,9 @@ static json_t *row_json(struct http *h, const struct delayed_row *row,
     set(o, "delayed_times", number_or_null(row->left));
     set(o, "delayed_until", json_time(row->until_ms));
     set(o, "payload_size", json_uint(row->payload_size));
+    if (row->is_set) {
+        set(o, "job_set", counts_json(&row->counts));
+    }
     return o;
 }
 
@@ -133,6 +161,7 @@ static json_t *row_json(struct http *h, const struct delayed_row *row,
 struct delayed_job {
     struct job job;
     struct delayed_walk walk;
+    const struct machine *machine; /* during a walk */
     struct page page;
     uint64_t seen, total, now_ms;
     uint64_t count_until_ms; /* see counting.h */
@@ -170,7 +199,7 @@ static bool look_at(void *ctx, const struct delayed_view *v)
     }
     d->last = (struct pair){.high = v->due_ms, .low = v->id};
     if (d->seen > d->page.skip) {
-        row_put(&d->rows, v, payload_preview(v->message.payload));
+        row_put(&d->rows, d->machine, v, payload_preview(v->message.payload));
     }
     return true;
 }
@@ -179,6 +208,7 @@ static void list_run(void *owner, struct job *j)
 {
     struct delayed_job *d = (struct delayed_job *)j;
     struct delayed *all = machine_delayed(replica_machine(owner));
+    d->machine = replica_machine(owner);
     d->total = delayed_count(all);
     d->now_ms = replica_now_ms(owner);
     delayed_walk_on(&d->walk, all);
@@ -255,7 +285,8 @@ static void get_run(void *owner, struct job *j)
     struct delayed_view v;
     d->now_ms = replica_now_ms(owner);
     if (delayed_get(machine_delayed(replica_machine(owner)), d->id, &v)) {
-        row_put(&d->rows, &v, payload_up_to(&v, PAYLOAD_SHOWN_MAX));
+        row_put(&d->rows, replica_machine(owner), &v,
+                payload_up_to(&v, PAYLOAD_SHOWN_MAX));
     }
 }
 
@@ -295,7 +326,8 @@ static void named_run(void *owner, struct job *j)
         .username = d->username, .delayed_id = d->name});
     name.by_administrator |= d->by_owner;
     if (timeout_name_find(replica_machine(owner), &name, &v)) {
-        row_put(&d->rows, &v, payload_up_to(&v, NAMED_PAYLOAD_MAX));
+        row_put(&d->rows, replica_machine(owner), &v,
+                payload_up_to(&v, NAMED_PAYLOAD_MAX));
         buf_add_u8(&d->rows, v.message.retain);
     } else {
         d->state =

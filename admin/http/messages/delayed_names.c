@@ -262,6 +262,9 @@ static struct delayed_owner owner_of(const struct target *t)
 static const char *parse_timeout(struct api_message *m, const struct request *q)
 {
     const char *error = api_message_parse(m, q->body, &q->http->limits);
+    if (error == NULL) {
+        error = api_step_check_level(&m->step, q->http->status.level);
+    }
     if (error != NULL) {
         return error;
     }
@@ -299,7 +302,8 @@ static void put(struct request *q)
     if (error != NULL) {
         request_reply(q, 400, api_message_refusal(m.reason, error));
     } else {
-        if (m.step.request.key.len > 0) {
+        if (m.step.request.key.len > 0 ||
+            m.step.request.set.action != JOB_SET_NONE) {
             step_describe(&m.command, &m.step.request, owner_of(t));
         }
         warn_of_other_owner(q, t);

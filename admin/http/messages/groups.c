@@ -546,11 +546,14 @@ static void warn_of_ignored_fields(struct request *q)
     static const char *const limits[] = {"max_messages", "max_bytes",
                                          "overflow", NULL};
     static const char *const for_members[] = {
-        "strategy",       "key",         "ordered",
-        "ack_timeout_s",  "grace_s",     "max_deliveries",
-        "retry_min_s",    "retry_max_s", "on_reject",
-        "redeliver_qos2", "prefetch",    "priority",
-        "job_properties", "durable",     NULL};
+        "strategy",       "key",
+        "ordered",        "ack_timeout_s",
+        "grace_s",        "max_deliveries",
+        "retry_min_s",    "retry_max_s",
+        "on_reject",      "redeliver_qos2",
+        "prefetch",       "priority",
+        "job_properties", "durable",
+        "latest_only",    NULL};
     struct topic_filter t;
     if (topic_filter_parse(&t, request_parameter(q, 0)) != 0) {
         return;
@@ -558,6 +561,8 @@ static void warn_of_ignored_fields(struct request *q)
     if (stream_is_named_by(t.filter)) {
         warn_of_fields(q, limits,
                        "a reader of a stream; limit the stream instead");
+        warn_of_fields(q, (const char *const[]){"latest_only", NULL},
+                       "a reader of a stream");
     }
     if (is_of_sink(t.group)) {
         warn_of_fields(q, for_members,

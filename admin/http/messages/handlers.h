@@ -53,6 +53,9 @@ void api_groups_inflight(struct request *q);
 /* history.c */
 void api_history_search(struct request *q);
 
+/* job_lookup.c */
+void api_jobs_look_up(struct request *q);
+
 /* publish.c */
 void api_publish_post(struct request *q);
 void api_publish_bulk(struct request *q);

@@ -563,6 +563,9 @@ static const char *parse_message(struct api_message *out,
          q->http->status.level < JOB_ANSWERS_LEVEL)) {
         wrong = step_refusal_text(STEP_RESULT_UNAVAILABLE);
     }
+    if (wrong == NULL) {
+        wrong = api_step_check_level(&out->step, q->http->status.level);
+    }
     return wrong != NULL ? wrong
                          : api_timing_parse_optional(
                                out, object, &q->http->limits, q->now_ms);

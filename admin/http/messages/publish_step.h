@@ -1,5 +1,5 @@
-/* dedup_id and delayed_cancel of POST /publish; see broker/mqtt/step.h. The
- * parsers return NULL, or an error message. Pure. */
+/* dedup_id, delayed_cancel and job_set of a message; see broker/mqtt/step.h.
+ * The parsers return NULL, or an error message. Pure. */
 #ifndef ADMIN_HTTP_MESSAGES_PUBLISH_STEP_H
 #define ADMIN_HTTP_MESSAGES_PUBLISH_STEP_H
 
@@ -14,6 +14,7 @@ struct api_step {
     struct step request;
     uint8_t key[STEP_KEY_MAX];
     uint8_t cancel[SCHEDULE_ID_MAX];
+    uint8_t set[SCHEDULE_ID_MAX];
 };
 
 /* Removes $dedup/KEY/ from the topic. */
@@ -24,6 +25,8 @@ const char *api_step_parse(struct api_step *step, const json_t *message,
                            struct buf *properties);
 const char *api_step_check(const struct api_step *step, struct bytes topic,
                            uint8_t qos);
+/* Can a cluster at this feature level apply it? */
+const char *api_step_check_level(const struct api_step *step, uint32_t level);
 
 /* The response and its status for a refusal, or with STEP_OK for a duplicate.
  */

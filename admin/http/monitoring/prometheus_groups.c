@@ -58,7 +58,7 @@ static struct sampled_group sample(const struct group_row *row)
                               .redelivered = row->counts.redelivered,
                               .retried = row->counts.retried,
                               .dead_letters = row->counts.dead_letters};
-    for (unsigned i = 0; i < GROUP_DROPS; i++) {
+    for (unsigned i = 0; i < GROUP_LOSSES; i++) {
         s.dropped += row->counts.dropped[i];
     }
     return s;
@@ -81,7 +81,7 @@ static void add(struct sampled_group *sum, const struct group *g)
     sum->redelivered += g->counts.redelivered;
     sum->retried += g->counts.retried;
     sum->dead_letters += g->counts.dead_letters;
-    for (unsigned i = 0; i < GROUP_DROPS; i++) {
+    for (unsigned i = 0; i < GROUP_LOSSES; i++) {
         sum->dropped += g->counts.dropped[i];
     }
 }

@@ -19,16 +19,16 @@ struct queued_address {
     bool is_step;
 };
 
-#define ADDRESS_VIEWS 10U
+#define ADDRESS_VIEWS 11U
 
 static void list_views(struct queued_address *a,
                        struct bytes *views[ADDRESS_VIEWS])
 {
     struct bytes *all[ADDRESS_VIEWS] = {
-        &a->topic.id,   &a->topic.cron,    &a->topic.timezone,
-        &a->step.key,   &a->step.cancel,   &a->packet_topic,
-        &a->address,    &a->compiled_cron, &a->packet_properties,
-        &a->step.result};
+        &a->topic.id,    &a->topic.cron,    &a->topic.timezone,
+        &a->step.key,    &a->step.cancel,   &a->packet_topic,
+        &a->address,     &a->compiled_cron, &a->packet_properties,
+        &a->step.result, &a->step.set.name};
     memcpy((void *)views, (const void *)all, sizeof(all));
 }
 

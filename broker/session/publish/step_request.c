@@ -40,6 +40,10 @@ enum step_refusal step_request_read(struct publishing *w)
         refusal = check_result(w);
     }
     w->is_step = !step_is_empty(&w->step);
+    if (w->step.set.action != JOB_SET_NONE &&
+        w->session->host->level < JOB_SETS_LEVEL) {
+        return STEP_SET_LEVEL;
+    }
     return refusal != STEP_OK ? refusal
                               : step_check(&w->step, p->topic, p->qos);
 }

@@ -18,6 +18,7 @@
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/job_ends.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/incoming.h"
@@ -30,6 +31,8 @@
 #include <assert.h>
 
 /* ---- encoding */
+
+enum { RECEIPT_TIMED = 1U << 0, RECEIPT_MARKED = 1U << 1 };
 
 void refill_put_run(struct buf *out, const struct refill_run *run)
 {
@@ -71,7 +74,9 @@ void refill_put_record(struct buf *out, const struct lane_receipt *receipt,
     buf_add_uvarint(out, receipt->size);
     put_length(out, receipt->length, receipt->tag_bytes);
     buf_add_u32(out, receipt->crc);
-    buf_add_u8(out, receipt->timed);
+    buf_add_u8(out, (receipt->timed ? RECEIPT_TIMED : 0) |
+                        (job_marks_exist(receipt->marks) ? RECEIPT_MARKED : 0));
+    job_marks_encode(out, receipt->marks);
     buf_add_uvarint(out, receipt->shelf);
     buf_add_blob(out, value);
 }
@@ -88,7 +93,10 @@ static bool next_record(struct reader *r, struct lane_receipt *out,
     out->size = (uint32_t)reader_uvarint(r);
     out->length = read_length(r, &out->tag_bytes);
     out->crc = reader_u32(r);
-    out->timed = reader_u8(r) != 0;
+    unsigned flags = reader_u8(r);
+    out->timed = (flags & RECEIPT_TIMED) != 0;
+    out->marks = (flags & RECEIPT_MARKED) != 0 ? job_marks_decode(r)
+                                               : (struct job_marks){0};
     out->shelf = reader_uvarint(r);
     *value = reader_blob(r);
     r->failed |= !is_intact(*value, out->crc);
@@ -245,6 +253,26 @@ static void note_departure(struct lane *lane, const struct lane_job *job,
     }
 }
 
+static void requeue(struct machine *m, struct lane *lane,
+                    const struct lane_record *record, struct body *body,
+                    struct lane_job *job)
+{
+    if (lane->kind == LANE_SIDE) {
+        side_lane_restore(m, lane, body, job,
+                          claim_search(m, lane, record, true));
+        return;
+    }
+    struct group *g = groups_get(m->groups, lane->owner);
+    struct lane *key_lane =
+        side_lane_of_message(g, body->message, &job->origin);
+    job->id = machine_new_id(m);
+    if (key_lane != NULL) {
+        side_lane_append(m, key_lane, body, job);
+    } else {
+        groups_add(m->groups, g, job->id, body, &job->origin);
+    }
+}
+
 static bool restore_to_group(struct machine *m, struct lane *lane,
                              const struct lane_record *record,
                              struct body *body, enum refill_action action)
@@ -254,6 +282,7 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
     if (!lane_job_decode(&job, lane, record->note)) {
         return false;
     }
+    job.origin.marks = record->marks;
     if (lane->kind == LANE_SIDE && action != REFILL_SEARCH) {
         note_departure(lane, &job, record);
     }
@@ -284,17 +313,10 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
         handover_note_gap(g);
         return true;
     }
-    if (lane->kind == LANE_SIDE) {
-        side_lane_restore(m, lane, body, &job,
-                          claim_search(m, lane, record, true));
-        return true;
-    }
-    struct lane *key_lane = side_lane_of_message(g, body->message, &job.origin);
-    job.id = machine_new_id(m);
-    if (key_lane != NULL) {
-        side_lane_append(m, key_lane, body, &job);
-    } else {
-        groups_add(m->groups, g, job.id, body, &job.origin);
+    struct body *newer = latest_only_exchange(m, g, body, &job);
+    requeue(m, lane, record, newer != NULL ? newer : body, &job);
+    if (newer != NULL) {
+        body_unref(m->bodies, newer);
     }
     return true;
 }
@@ -686,7 +708,7 @@ struct group_entry *backlog_group_shelvable(const struct machine *m,
         return NULL;
     }
     /* From the main lane it would follow the newer jobs in its key's lane. */
-    const struct group_origin origin = {e->node, e->publisher, e->due_ms};
+    const struct group_origin origin = group_entry_origin(e);
     if (side_lane_of_message(g, e->body->message, &origin) != NULL) {
         return NULL;
     }
@@ -730,7 +752,7 @@ static void shelve_group(struct shelving *w, struct group *g)
     struct group_entry *e = NULL;
     while (g != NULL && (e = backlog_group_shelvable(w->m, g)) != NULL &&
            may_go_on(w, g->lane)) {
-        const struct group_origin origin = {e->node, e->publisher, e->due_ms};
+        const struct group_origin origin = group_entry_origin(e);
         const struct lane_record record =
             backlog_group_record(w->m, e->body, &origin);
         lane_prepend(backlog_group_lane(w->m, g), &record);

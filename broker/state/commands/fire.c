@@ -12,6 +12,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/commands/sets.h"
 #include "broker/state/commands/step.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
@@ -161,6 +162,7 @@ static void cancel(struct machine *m, const struct delayed_view *v,
     history_note_timer(m, v, record);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
     timeout_ending_finish(m, &ending, state, by);
+    sets_end(m, v->id);
     delayed_remove(m->delayed, v->id);
 }
 
@@ -231,6 +233,9 @@ static void take_back(struct machine *m, const struct delayed_view *old,
         return;
     }
     result->id = old->id;
+    if (sets_cancel(m, old->id)) {
+        return;
+    }
     delayed_prefetch_removal(m->delayed, old);
     machine_cancel_delayed(m, old, NULL, p);
 }
@@ -343,7 +348,8 @@ static bool waits_for_fire(const struct machine *m,
                            const struct delayed_view *old, uint64_t due_ms)
 {
     /* One that repeats has its first time with the others. */
-    if (due_ms > m->at.stamp_ms || p->every_s != 0) {
+    if (due_ms > m->at.stamp_ms || p->every_s != 0 ||
+        p->step.set.action == JOB_SET_OPEN) {
         return true;
     }
     /* One whose time has passed must not overtake those that wait for FIRE. */
@@ -399,6 +405,10 @@ static enum later_action decide_later(const struct machine *m,
     }
     if (named && timeout_schedule_is_duplicate(m, p, pending, m->at.stamp_ms)) {
         return LATER_DUPLICATE;
+    }
+    if (job_sets_get(&m->sets, old->id) != NULL) {
+        *refusal = STEP_SET_NAME_IN_USE;
+        return LATER_REFUSED;
     }
     *refusal = named ? timeout_guards_check(m, p, pending) : STEP_OK;
     if (*refusal != STEP_OK) {
@@ -509,6 +519,7 @@ static void go_on(struct machine *m, const struct delayed_view *v,
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
     if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
         timeout_ending_finish(m, ending, TIMEOUT_FIRED, NULL);
+        sets_end(m, v->id);
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);
@@ -610,6 +621,13 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         go_on(m, v, &ending, true);
         return;
     }
+    struct buf counts = {0};
+    struct delayed_view follow_up;
+    if (sets_describe(m, v, &counts)) {
+        follow_up = *v;
+        follow_up.message.properties = buf_bytes(&counts);
+        v = &follow_up;
+    }
     struct message_parts parts = v->message;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = expires_of(m, v);
@@ -621,6 +639,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         drop_due(m, v, expired);
     }
     go_on(m, v, &ending, expired);
+    buf_close(&counts);
     observer_end_message(m);
 }
 
@@ -695,7 +714,7 @@ void machine_do_cancel(struct machine *m, const struct command_cancel *c,
                        struct machine_result *result)
 {
     struct delayed_view v;
-    if (is_there(m, c->id, &v, result)) {
+    if (is_there(m, c->id, &v, result) && !sets_cancel(m, v.id)) {
         cancel(m, &v, TIMEOUT_CANCELLED, "operator", NULL,
                recorded_caller(m, c->caller));
     }

@@ -9,7 +9,7 @@ uint64_t machine_next_expire(struct machine *m)
     if (m->clock.frozen) {
         return MACHINE_NEVER;
     }
-    if (ended_needs_trim(m->ended)) {
+    if (ended_needs_trim(m->ended) || m->sets.sweeps.count > 0) {
         return 0;
     }
     uint64_t sessions = wheel_next(m->timers);

@@ -119,7 +119,7 @@ static bool is_retained_progress(const struct command_publish *p)
 
 /* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
-                       bool whole, struct bytes step_tag,
+                       bool whole, const struct step_plan *plan,
                        struct machine_result *result)
 {
     result->id = machine_new_id(m);
@@ -133,7 +133,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         return result->reason;
     }
     struct message_parts parts = p->message;
-    parts.step_tag = step_tag;
+    parts.step_tag = plan->tag;
     parts.origin = p->session;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms =
@@ -155,6 +155,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     } else if (p->step.has_owner) {
         context.login = holder_login(p->step.api, p->step.owner);
     }
+    context.set = plan->set;
     context.conditional = command_step_is_outcome(&p->step);
     context.is_request = has_deadline(m, p);
     context.is_job = p->is_job || p->delayed_id.len > 0;
@@ -186,9 +187,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     /* Whether only full queues matched depends on the node, so it must not
      * decide whether a packet id is stored. */
     result->reason = r.reason;
-    if (r.lacks_group) {
-        result->refusal = STEP_NO_GROUP;
-        result->reason = step_refusal_code(STEP_NO_GROUP);
+    if (r.lacks_group || r.is_ambiguous) {
+        step_refuse(result, r.lacks_group ? STEP_NO_GROUP : STEP_SET_AMBIGUOUS);
     }
     if (r.retained_full && is_step &&
         machine_level(m) >= RETAINED_REFUSAL_LEVEL) {
@@ -213,7 +213,7 @@ static uint8_t publish_or_step(struct machine *m,
     if (is_step && !step_begin(m, p, &plan, result)) {
         return result->reason;
     }
-    (void)publish(m, p, whole || is_step, plan.tag, result);
+    (void)publish(m, p, whole || is_step, &plan, result);
     if (is_step) {
         step_end(m, p, &plan, result);
     }

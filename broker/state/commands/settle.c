@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/open.h"
+#include "broker/state/commands/sets.h"
 #include "broker/state/commands/subscribe.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/routing/rights.h"
@@ -142,6 +143,7 @@ void machine_do_expire(struct machine *m, const struct command_expire *c,
     if (left > 0) {
         (void)retained_expire(m->retained, m->at.stamp_ms, left);
     }
+    sets_sweep(m, slice(c->max));
     dedup_expire(m->dedup, m->at.stamp_ms);
     ended_trim(m->ended, slice(c->max));
 }

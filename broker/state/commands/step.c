@@ -9,6 +9,7 @@
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/sets.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/job_ends.h"
@@ -167,6 +168,9 @@ static enum step_refusal check(struct machine *m,
         machine_counted(m, COUNTER_STEPS_CONDITION_FAILED);
         return refusal;
     }
+    if (plan->delayed != 0 && job_sets_get(&m->sets, plan->delayed) != NULL) {
+        return STEP_SET_NAME_IN_USE;
+    }
     if (keys_are_full(m, step) && needs_key_stored(m, p)) {
         (void)quota_refuses(m->quotas, user_of(step), QUOTA_KEYS, 1, NULL);
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
@@ -185,6 +189,10 @@ void step_refuse(struct machine_result *result, enum step_refusal refusal)
 bool step_begin(struct machine *m, const struct command_publish *p,
                 struct step_plan *plan, struct machine_result *result)
 {
+    if (p->step.set.action != JOB_SET_NONE) {
+        *plan = (struct step_plan){0};
+        return sets_begin_step(m, p, &plan->set, result);
+    }
     struct delayed_view v;
     step_prefetch(m, p);
     const struct delayed_view *pending = find_pending(m, p, &v);
@@ -297,6 +305,9 @@ void step_end(struct machine *m, const struct command_publish *p,
         result->reason = REASON_SUCCESS;
     }
     answers_remove_old(m, p->message.properties);
+    if (p->step.set.action != JOB_SET_NONE) {
+        sets_end_step(m, p, plan->set, result);
+    }
     if (command_step_completes_job(&p->step)) {
         complete_job(m, p, plan->job_is_shared);
     }

@@ -8,6 +8,7 @@
 #include "broker/state/model/events.h"
 
 struct step_plan {
+    uint64_t set;       /* the id of the job set that gets the job; 0: none */
     uint64_t delayed;   /* the id of the message to cancel; 0: none */
     bool job_is_shared; /* another consumer may still work on the job */
     struct bytes tag;   /* for its message; see history_step_tag() */

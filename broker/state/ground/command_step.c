@@ -30,8 +30,38 @@ static unsigned flags_of(const struct command_step *step)
            (subscribed ? SUBSCRIBED : 0U);
 }
 
+/* The flags are all in use, so none of them stands for a job set. */
+static void encode_set(struct buf *out, const struct command_step *step)
+{
+    assert(!command_step_has_key(step) && step->job == 0);
+    buf_add_u8(out, 0);
+    buf_add_u8(out, (uint8_t)step->set.action);
+    buf_add_uvarint(out, step->set.number);
+    buf_add_blob(out, step->set.name);
+    buf_add_u8(out, step->api);
+    buf_add_blob(out, step->owner);
+}
+
+static void decode_set(struct reader *r, struct command_step *step)
+{
+    uint8_t action = reader_u8(r);
+    uint64_t number = reader_uvarint(r);
+    step->set.action = (enum job_set_action)action;
+    step->set.number = (uint32_t)number;
+    step->set.name = reader_blob(r);
+    uint8_t api = reader_u8(r);
+    step->api = api != 0;
+    step->owner = reader_blob(r);
+    r->failed |= action == JOB_SET_NONE || action >= JOB_SET_ACTIONS ||
+                 number > JOB_SET_SIZE_MAX || api > 1;
+}
+
 void command_step_encode(struct buf *out, const struct command_step *step)
 {
+    if (step->set.action != JOB_SET_NONE) {
+        encode_set(out, step);
+        return;
+    }
     unsigned flags = flags_of(step);
     assert(flags != 0 && (step->cancel.len == 0 || (flags & HAS_CANCEL) != 0));
     buf_add_u8(out, (uint8_t)flags);
@@ -53,6 +83,10 @@ void command_step_encode(struct buf *out, const struct command_step *step)
 void command_step_decode(struct reader *r, struct command_step *step)
 {
     unsigned flags = reader_u8(r);
+    if (flags == 0) {
+        decode_set(r, step);
+        return;
+    }
     if ((flags & HAS_KEY) != 0) {
         step->digest.high = reader_u64(r);
         step->digest.low = reader_u64(r);
@@ -71,7 +105,7 @@ void command_step_decode(struct reader *r, struct command_step *step)
     step->needs_group = (flags & NEEDS_GROUP) != 0;
     step->keeps_job = (flags & KEEPS_JOB) != 0;
     step->subscribed = (flags & SUBSCRIBED) != 0;
-    r->failed |= flags == 0 || flags != flags_of(step);
+    r->failed |= flags != flags_of(step);
 }
 
 size_t command_step_peek_digests(struct reader commands, struct pair *digests,

@@ -3,9 +3,10 @@
 #define BROKER_STATE_GROUND_COMMAND_STEP_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/job_set.h"
 #include "broker/state/ground/store/pairs.h"
 
-/* All zeros in a PUBLISH. A STEP has a key or a job, and QoS 1 or 2. */
+/* All zeros in a PUBLISH. A STEP has a key, a job or a set, and QoS 1 or 2. */
 struct command_step {
     /* Of the key, its user and the topic. `high` is 0 only without a key. */
     struct pair digest;
@@ -22,6 +23,8 @@ struct command_step {
     bool subscribed;
     bool needs_group; /* job-required; needs a key, and machine level 4 */
     bool keeps_job;   /* `job` is only checked; JOB_CONDITION_LEVEL */
+    /* Needs JOB_SETS_LEVEL. Of the above, it goes only with the owner. */
+    struct job_set_request set;
 };
 
 static inline bool command_step_has_key(const struct command_step *step)
@@ -30,7 +33,7 @@ static inline bool command_step_has_key(const struct command_step *step)
 }
 static inline bool command_step_is_set(const struct command_step *step)
 {
-    return (step->digest.high | step->job) != 0;
+    return (step->digest.high | step->job | step->set.action) != 0;
 }
 static inline bool command_step_completes_job(const struct command_step *step)
 {

@@ -103,7 +103,12 @@ void history_json_render(struct buf *out, const struct history_record *record)
     size_t start = out->len;
     put_msgid(out, record);
     put_id(out, NAME("timer_id"), record->timer_id);
-    put_id(out, NAME("replaces"), record->replaces);
+    if (record->of_timer) {
+        put_id(out, NAME("replaces"), record->replaces);
+    } else if (record->job_id != 0) {
+        struct decimal decimal;
+        put_text(out, NAME("job_id"), decimal_format(&decimal, record->job_id));
+    }
     put_text(out, NAME("delayed_id"), record->name);
     put_text(out, NAME("dedup_id"), record->dedup_id);
     put_text(out, NAME("topic"), record->topic);

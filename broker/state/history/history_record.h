@@ -48,7 +48,11 @@ struct history_record {
     struct bytes reason;
     uint64_t message_id;                     /* the number of its body */
     struct message_id shown_id, original_id; /* as in its identity tag */
-    uint64_t timer_id, replaces;
+    uint64_t timer_id;
+    union {
+        uint64_t replaces; /* of a timer */
+        uint64_t job_id;   /* with the policy `history`: HISTORY_JOB_ID_LEVEL */
+    };
     struct bytes name; /* of the timer */
     struct bytes topic;
     struct bytes dedup_id, traceparent;

@@ -5,11 +5,15 @@
 #include "broker/mqtt/levels.h"
 #include "broker/state/backlog/letter_shares.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/commands/sets.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/machine/progress.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
+#include "broker/state/model/history.h"
+#include "broker/state/model/latest_only.h"
+#include "broker/state/model/marks.h"
 #include "broker/state/model/queue_access.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
@@ -43,6 +47,9 @@ struct machine *machine_create(const struct machine_options *opt)
     rows_add(m->rows, &m->row, ROW_MACHINE, 1);
     m->bodies = bodies_create(m->rows);
     m->lanes = lanes_create(m->rows);
+    lanes_on_marks(m->lanes, marks_on_record, m);
+    job_sets_init(&m->sets, m->rows);
+    latest_init(&m->latest, m->rows);
     m->fanouts = fanouts_create(m->rows, m->bodies);
     m->dedup = dedup_create(m->rows);
     m->ended = ended_create(m->rows);
@@ -77,6 +84,8 @@ void machine_destroy(struct machine *m)
     settings_close(m);
     groups_destroy(m->groups);
     lanes_destroy(m->lanes);
+    job_sets_close(&m->sets);
+    latest_close(&m->latest);
     fanouts_destroy(m->fanouts);
     dedup_destroy(m->dedup);
     ended_destroy(m->ended);
@@ -219,6 +228,22 @@ static bool is_slice(enum command_type type)
            type == COMMAND_FIRE || type == COMMAND_FANOUT;
 }
 
+static bool marks_need_review(const struct machine *m)
+{
+    return (m->latest.reviews.count | m->sets.reviews.count) != 0;
+}
+
+/* A newer job that goes on may end others, and so need a further round. */
+static __attribute__((noinline)) void review_marks(struct machine *m)
+{
+    while (marks_need_review(m) && !m->volatile_apply) {
+        history_begin_command(m);
+        latest_only_review(m);
+        sets_review(m);
+        machine_end_command(m);
+    }
+}
+
 /* `reasons` holds an offset while the buffer may still move. */
 static void apply_one(struct machine *m, const struct command *c,
                       struct machine_result *result)
@@ -248,6 +273,9 @@ static void apply_one(struct machine *m, const struct command *c,
         result->quota = m->quotas->refusals->latest;
     }
     machine_end_command(m);
+    if (marks_need_review(m)) {
+        review_marks(m);
+    }
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }
 

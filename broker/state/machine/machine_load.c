@@ -13,6 +13,7 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
@@ -140,6 +141,13 @@ static int load_job_stub(struct machine *m, uint64_t id, struct bytes value)
                                        : ERR_CORRUPT;
 }
 
+static int load_job_set(struct machine *m, uint64_t id, struct bytes value)
+{
+    return m->level >= JOB_SETS_LEVEL && id <= m->last_id
+               ? job_sets_load(&m->sets, id, value)
+               : ERR_CORRUPT;
+}
+
 static int load_fanout(struct machine *m, uint64_t id, struct bytes value)
 {
     return m->level >= FANOUT_LEVEL ? fanouts_load(m->fanouts, id, value)
@@ -176,6 +184,8 @@ static const struct loader {
     {ROW_SUBSCRIPTION, "subscription", subscription_load},
     {ROW_INTEREST, "interest", interest_load},
     {ROW_GROUP, "group", load_group},
+    {ROW_JOB_SET, "job set", load_job_set},
+    {ROW_LATEST, "topic of latest_only", latest_only_load},
     {ROW_GROUP_MEMBER, "group member", load_member},
     {ROW_GROUP_ENTRY, "group entry", load_group_entry},
     {ROW_ENTRY, "queue entry", entry_load},
@@ -489,6 +499,8 @@ uint64_t machine_hash(struct machine *m)
     delayed_rows(m->delayed, hash_row, &h);
     groups_rows(m->groups, hash_row, &h);
     lanes_rows(m->lanes, hash_row, &h);
+    job_sets_rows(&m->sets, hash_row, &h);
+    latest_rows(&m->latest, hash_row, &h);
     fanouts_rows(m->fanouts, hash_row, &h);
     dedup_rows(m->dedup, hash_row, &h);
     h.sum += ended_hash(m->ended);

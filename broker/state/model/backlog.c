@@ -467,5 +467,7 @@ struct lane_record backlog_group_record(struct machine *m,
     if (origin->due_ms != 0) {
         buf_add_uvarint(&m->note, origin->due_ms);
     }
-    return record_of(m, body);
+    struct lane_record record = record_of(m, body);
+    record.marks = origin->marks;
+    return record;
 }

@@ -6,6 +6,7 @@
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/job_ends.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/side_lanes.h"
 
 static void count_drop(struct machine *m, struct group *g,
@@ -19,10 +20,10 @@ static void count_drop(struct machine *m, struct group *g,
     handover_note_missed(g);
 }
 
-static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
-                                          struct body *body,
-                                          const struct group_origin *origin,
-                                          enum backlog_admission admission)
+enum backlog_outcome backlog_place_job(struct machine *m, struct group *g,
+                                       struct body *body,
+                                       const struct group_origin *origin,
+                                       enum backlog_admission admission)
 {
     const struct message *msg = body->message;
     /* The main lane may hold older jobs of a hot key, so it comes first. */
@@ -68,7 +69,17 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            enum backlog_admission admission)
 {
     groups_linger_note_job(g);
-    enum backlog_outcome outcome = enqueue_group(m, g, body, origin, admission);
+    struct group_origin marked;
+    if (latest_only_applies(g)) {
+        marked = *origin;
+        origin = &marked;
+        if (!latest_only_admit(m, g, body, &marked)) {
+            g->counts.received++;
+            return BACKLOG_QUEUED;
+        }
+    }
+    enum backlog_outcome outcome =
+        backlog_place_job(m, g, body, origin, admission);
     g->counts.received += outcome == BACKLOG_QUEUED;
     /* A hint for the leader, so that the jobs need not pass the main lane. */
     if (group_is_fair(g) && g->lane == NULL && m->crowded_group == 0 &&

@@ -53,6 +53,11 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
                                            const struct group_origin *origin,
                                            enum backlog_admission admission);
+/* The same for a job that the group has already received. */
+enum backlog_outcome backlog_place_job(struct machine *m, struct group *g,
+                                       struct body *body,
+                                       const struct group_origin *origin,
+                                       enum backlog_admission admission);
 
 /* Appends a record for a message that has not been in a head. */
 void backlog_append(struct machine *m, struct lane *lane,

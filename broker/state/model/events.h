@@ -183,7 +183,7 @@ enum machine_miss {
     MACHINE_MISS_ACCEPT,  /* 3.x cannot refuse a stored packet id */
 };
 /* Result per command of the batch. For SUBSCRIBE/UNSUBSCRIBE, `reasons` holds
- * one code per filter. */
+ * one code per filter. For JOB_SET_READ, it holds a struct job_set_counts. */
 struct machine_result {
     uint8_t reason; /* 0x00, 0x10, 0x90, 0x92 (unknown id), 0x97 (over a limit:
                        refused, or `routed` all the same) */

@@ -267,6 +267,9 @@ static void note_job(struct machine *m, const struct group *g,
 void history_note_job(struct machine *m, const struct group_entry *e,
                       uint64_t session, struct history_record record)
 {
+    if (e->group->policy.history && machine_level(m) >= HISTORY_JOB_ID_LEVEL) {
+        record.job_id = e->row.key;
+    }
     note_job(m, e->group, e->body, session, &record);
 }
 
@@ -281,6 +284,12 @@ void history_note_drop(struct machine *m, const struct group *g,
 {
     struct history_record record = drop_record(why);
     note_job(m, g, body, 0, &record);
+}
+
+void history_note_entry_drop(struct machine *m, const struct group_entry *e,
+                             enum group_drop why)
+{
+    history_note_job(m, e, 0, drop_record(why));
 }
 
 void history_note_unmatched(struct machine *m, uint64_t id,

@@ -47,6 +47,8 @@ void history_note_name(struct machine *m, const struct message_parts *message,
 /* `session` is the consumer's, or 0. */
 void history_note_job(struct machine *m, const struct group_entry *e,
                       uint64_t session, struct history_record record);
+void history_note_entry_drop(struct machine *m, const struct group_entry *e,
+                             enum group_drop why);
 /* A job ends that is not in the group's head. */
 void history_note_drop(struct machine *m, const struct group *g,
                        const struct body *body, enum group_drop why);

@@ -26,6 +26,8 @@
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/fanouts.h"
 #include "broker/state/ground/fire_cursor.h"
+#include "broker/state/ground/job_sets.h"
+#include "broker/state/ground/latest.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/ground/store/id_index.h"
 #include "broker/state/ground/store/lanes.h"
@@ -141,6 +143,8 @@ struct machine {
     struct fanouts *fanouts;
     struct dedup *dedup;
     struct ended *ended;
+    struct job_sets sets;
+    struct latest latest;
     struct { /* see timeouts/repeats.h */
         struct buf name;
         uint64_t until_ms;

@@ -158,9 +158,8 @@ static void expect_answer(const struct machine *m, const struct group_entry *e,
 static void shelve(struct machine *m, struct group_entry *e, struct lane *lane,
                    uint64_t due_ms)
 {
-    const struct lane_job job = {.origin = {e->node, e->publisher, e->due_ms},
-                                 .id = e->row.key,
-                                 .due_ms = due_ms};
+    const struct lane_job job = {
+        .origin = group_entry_origin(e), .id = e->row.key, .due_ms = due_ms};
     const struct lane_record record = record_of(m, e->body, &job, e);
     account(lane, e->body, job.due_ms);
     if (lane->side->has_key) {
@@ -307,6 +306,7 @@ bool side_lane_drop_finished(struct machine *m, const struct lane *lane,
             (struct history_record){.outcome = HISTORY_ACKNOWLEDGED,
                                     .reason = bytes_str("late")});
         job_ends_note_success(m, e->group, e->body->message);
+        job_sets_note_done(&m->sets, e->marks.set);
         groups_remove(m->groups, e);
     }
     return consumer != 0;

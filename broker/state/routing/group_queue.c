@@ -20,6 +20,8 @@
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/job_ends.h"
+#include "broker/state/model/latest_only.h"
+#include "broker/state/model/marks.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/routing/answers.h"
@@ -179,7 +181,7 @@ static void on_changed(void *ctx, struct group *g, struct group_member *gm,
 static void on_dropped(void *ctx, const struct group_entry *e,
                        enum group_drop why)
 {
-    static const int counters[GROUP_DROPS] = {
+    static const int counters[GROUP_LOSSES] = {
         [GROUP_DROP_FULL] = COUNTER_DELIVERY_DROPPED_QUEUE_FULL,
         [GROUP_DROP_AGE] = COUNTER_DELIVERY_DROPPED_AGE,
         [GROUP_DROP_EXPIRED] = COUNTER_DELIVERY_DROPPED_EXPIRED,
@@ -188,9 +190,14 @@ static void on_dropped(void *ctx, const struct group_entry *e,
         [GROUP_DROP_DRAINED] = COUNTER_DELIVERY_DROPPED_DRAINED,
         [GROUP_DROP_DENIED] = COUNTER_SHARED_NO_MEMBER,
     };
-    machine_group_dropped(ctx, e->group, counters[why], 1);
-    history_note_drop(ctx, e->group, e->body, why);
-    job_ends_note_failure(ctx, e->group, e->body->message, group_drop_name(why),
+    struct machine *m = ctx;
+    if (why < GROUP_LOSSES) {
+        machine_group_dropped(m, e->group, counters[why], 1);
+    } else {
+        job_sets_note_cancelled(&m->sets, e->marks.set);
+    }
+    history_note_entry_drop(m, e, why);
+    job_ends_note_failure(m, e->group, e->body->message, group_drop_name(why),
                           groups_last_error(e));
 }
 
@@ -229,7 +236,7 @@ static void note_finished(struct machine *m, const struct group_entry *e,
                           uint64_t consumer)
 {
     if (consumer == 0) {
-        history_note_drop(m, e->group, e->body, GROUP_DROP_EXPIRED);
+        history_note_entry_drop(m, e, GROUP_DROP_EXPIRED);
         job_ends_note_failure(m, e->group, e->body->message,
                               group_drop_name(GROUP_DROP_EXPIRED),
                               groups_last_error(e));
@@ -238,6 +245,9 @@ static void note_finished(struct machine *m, const struct group_entry *e,
     /* At QoS 0, a job ends before its consumer has begun. */
     if (e->member == NULL || e->handed > 0) {
         job_ends_note_success(m, e->group, e->body->message);
+    }
+    if (e->marks.set != 0) {
+        job_sets_note_done(&m->sets, e->marks.set);
     }
     struct history_record record = {.outcome = HISTORY_ACKNOWLEDGED};
     /* A worker reports a delivery at QoS 0 without naming the session. */
@@ -435,7 +445,7 @@ static void keep_letter(struct machine *m, const struct group_entry *e,
         .deliveries = e->deliveries,
         .consumer = consumer_client_id(m, cause->session),
         .error = error_of(e->group, cause),
-        .origin = {e->node, e->publisher, e->due_ms},
+        .origin = group_entry_origin(e),
         .body = e->body->row.key,
         .message = message_parts_of(e->body->message)};
     struct buf name = {0};
@@ -455,6 +465,7 @@ static bool on_bury(void *ctx, const struct group_entry *e,
              e->group->policy.dead_letter.len > 0 && is_cycle(m, e);
     if (keeps) {
         keep_letter(m, e, cause);
+        latest_only_note_letter(m, e->marks.latest);
     }
     if (!publish_letter(m, e, cause->reason) && !keeps) {
         return false;
@@ -500,7 +511,8 @@ static bool has_topic(void *ctx, const struct holder *login,
 
 static bool on_adopt(void *ctx, struct group *g, const struct group_entry *e)
 {
-    const struct group_origin origin = {e->node, e->publisher, e->due_ms};
+    struct group_origin origin = group_entry_origin(e);
+    origin.marks.latest = 0; /* that row belongs to the other group */
     return admission_fit(ctx, g, message_size(e->body->message)) ==
                BACKLOG_FITS &&
            backlog_enqueue_group(ctx, g, e->body, &origin, BACKLOG_PROMISED) ==
@@ -527,6 +539,8 @@ struct groups_events machine_groups_events(struct machine *m)
         .is_full = is_full,
         .adopt = on_adopt,
         .has_topic = has_topic,
+        .moves = marks_on_move,
+        .is_obsolete = marks_is_obsolete,
         .ctx = m,
     };
 }

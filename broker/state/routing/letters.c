@@ -623,6 +623,7 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
         return LETTER_STAYS;
     }
     letter.message.retain &= !refused_letter_is_outdated(m, &letter);
+    letter.origin.replays = record->id;
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;
     uint8_t tags[IDENTITY_PUBLISHER_MAX];

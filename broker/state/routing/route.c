@@ -15,6 +15,7 @@
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 #include "broker/state/routing/retain.h"
+#include "broker/state/routing/set_queue.h"
 
 #include <stdlib.h>
 
@@ -212,7 +213,11 @@ static uint32_t route_groups(struct routing *r, const struct plan *plan,
     uint32_t deferred = 0;
     for (size_t i = 0; i < plan->groups; i++) {
         struct group *g = planned_group(m, plan, i);
-        if (g != NULL && plan->deferred && deliver_is_durable(r, g)) {
+        if (g != NULL && plan->context->set != 0 && g->row.key == r->promised) {
+            struct group_origin marked = *origin; /* no fan-out stores marks */
+            marked.marks.set = plan->context->set;
+            deliver_to_group(r, g, &marked);
+        } else if (g != NULL && plan->deferred && deliver_is_durable(r, g)) {
             m->group_ids[deferred++] = g->row.key;
         } else if (g != NULL) {
             deliver_to_group(r, g, origin);
@@ -417,28 +422,6 @@ bool machine_route_is_subscribed(struct machine *m, struct bytes topic)
     }
     return interested_nodes(m) != 0 ||
            (m->opt.is_wanted != NULL && m->opt.is_wanted(m->opt.ctx, topic));
-}
-
-void machine_note_wanted(const struct machine *m, uint64_t id,
-                         struct bytes topic, struct buf *list)
-{
-    if (m->opt.is_wanted != NULL && m->opt.is_wanted(m->opt.ctx, topic)) {
-        buf_add_uvarint(list, id);
-    }
-}
-
-/* The list is in the order of publishing, so the search goes on from the last
- * id that was found. */
-bool machine_is_wanted(struct bytes *wanted, uint64_t id)
-{
-    struct reader r = reader_of(*wanted);
-    while (!r.failed && reader_left(&r) > 0) {
-        if (reader_uvarint(&r) == id && !r.failed) {
-            *wanted = reader_bytes(&r, reader_left(&r));
-            return true;
-        }
-    }
-    return false;
 }
 
 /* ---- a message whose publisher waits for the result */
@@ -686,6 +669,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
+        (context->set != 0 && !set_queue_promise(&r, plan.groups, &result)) ||
         (context->needs_group && !promise_group(&r, &plan, &result)) ||
         (context->step && !promise_queue(&r, &plan)) ||
         (context->can_wait && !finds_room(&r, &plan))) {

@@ -26,6 +26,7 @@ struct route_context {
     bool needs_no_queue;
     bool needs_group;   /* with `step`: that queue must be a durable group */
     bool completes_job; /* with `step` */
+    uint64_t set;       /* with `step`: the id of its job set, or 0 */
     bool settles;       /* it cancels a time-out, and may use the reserve */
     bool conditional;   /* with `step`: it has job-ack or delayed-cancel */
     /* Of POST /request, whose caller is told "has not run" if it is unmatched.
@@ -48,7 +49,8 @@ struct route_result {
     bool received;         /* a receiver has it already */
     bool only_unretained;  /* a limit on retained messages caused `reason` */
     bool retained_full;    /* refused at the cluster's limit on those */
-    bool lacks_group;      /* refused because of `needs_group` */
+    bool lacks_group;      /* refused because of `needs_group` or `set` */
+    bool is_ambiguous;     /* refused, because a set counts only one queue */
     uint32_t fanout_bytes; /* see struct machine_result */
     uint64_t refuser;      /* the group whose own limit refused it, or 0 */
 };

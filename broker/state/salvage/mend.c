@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/groups/substitute.h"
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/machine/machine_load.h"
@@ -281,7 +282,9 @@ static int note_attachment(void *ctx, uint64_t key, struct bytes value)
 static void mend_machine(struct mending *m)
 {
     mend_pass(m, ROW_SESSION, note_attachment, m);
-    uint64_t last_id = mend_last_key(m, ROW_DEDUP);
+    uint64_t last_id = max_u64(
+        mend_last_key(m, ROW_DEDUP),
+        max_u64(mend_last_key(m, ROW_JOB_SET), mend_last_key(m, ROW_LATEST)));
     if (m->status != 0 || mend_has(m, ROW_MACHINE, 1)) {
         return;
     }

@@ -1,6 +1,8 @@
 /* Removes the placeholders from a machine, and records who has lost them. */
 #include "base/mem.h"
+#include "broker/state/commands/sets.h"
 #include "broker/state/ground/store/lane_sweeps.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/group_queue.h"
 #include "broker/state/routing/will.h"
@@ -154,6 +156,21 @@ static void prune_groups(struct pruning *p)
     lanes_end_command(p->m->lanes);
 }
 
+static void prune_newer(void *ctx, const struct row *row)
+{
+    struct pruning *p = ctx;
+    const struct latest_key *key =
+        container_of(row, const struct latest_key, row);
+    if (key->newer == NULL) {
+        return;
+    }
+    bool is_lost = is_placeholder(p, key->newer->body);
+    if (is_lost) {
+        add_group_loss(p->salvage, groups_get(p->m->groups, key->group), 1);
+    }
+    latest_only_salvage(p->m, row->key, is_lost);
+}
+
 /* ---- retained and delayed messages */
 
 static void find_retained(void *ctx, const struct row *row)
@@ -195,6 +212,7 @@ static void prune_delayed(struct pruning *p)
     p->count = 0;
     delayed_list(p->m->delayed, 0, find_delayed, p);
     for (size_t i = 0; i < p->count; i++) {
+        sets_end(p->m, p->keys[i]);
         delayed_remove(p->m->delayed, p->keys[i]);
     }
 }
@@ -213,6 +231,7 @@ bool salvage_prune(struct salvage *s)
     LIST_FOREACH_LINK (it, &p.m->sessions.all) {
         prune_session(&p, container_of(it, struct session, all));
     }
+    latest_rows(&p.m->latest, prune_newer, &p);
     prune_groups(&p);
     prune_retained(&p);
     prune_delayed(&p);

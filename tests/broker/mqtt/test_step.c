@@ -162,8 +162,9 @@ Test(step, the_codes_of_the_two_final_outcomes_are_unique)
          r = r == STEP_TOO_LARGE ? STEP_KEYS_FULL : r + 1) {
         cr_assert_geq(step_refusal_code(r), 0x80);
         cr_assert_eq(step_refusal_code(r) == 0x80, r == STEP_JOB_FINISHED);
-        cr_assert_eq(step_refusal_code(r) == 0x83,
-                     r == STEP_NOT_PENDING || r == STEP_READDRESSED);
+        cr_assert_eq(step_refusal_code(r) == 0x83, r == STEP_NOT_PENDING ||
+                                                       r == STEP_READDRESSED ||
+                                                       r == STEP_SET_NOT_OPEN);
         cr_assert_not_null(step_refusal_text(r));
     }
 }

@@ -29,9 +29,10 @@ static inline struct bytes random_policy(void)
         "durable=false",
         "durable=false max_deliveries=0 retry_min_s=0",
         "linger_s=0",
-        "retry_min_s=0 dead_letter_max_age_s=30"};
+        "retry_min_s=0 dead_letter_max_age_s=30",
+        "declared=true latest_only=true ack_timeout_s=2 max_deliveries=2"};
     static const size_t counts[] = {7,  7,  7,  9,  11, 11,
-                                    13, 13, 13, 13, 18}; /* by level */
+                                    13, 13, 13, 13, 19}; /* by level */
     _Static_assert(sizeof counts / sizeof *counts == MACHINE_LEVEL_MAX + 1,
                    "each level has its count");
     return bytes_str(texts[below(counts[w->f->at.level])]);

@@ -13,7 +13,8 @@ KEYWORDS = {
     "ack_timeout_s": (1, 2), "dead_letter": (DEAD + "/k1",), "dead_letter_max_age_s": (1,),
     "dead_letter_max_bytes": (2000,), "declared": BOTH, "durable": BOTH, "fair": BOTH,
     "grace_s": (1,), "history": BOTH, "job_properties": BOTH, "keep_dead_letters": BOTH,
-    "key": ("customer",), "linger_s": (0, 1, 600), "max_age_s": (1, 2), "max_bytes": (5000, 50000),
+    "key": ("customer",), "latest_only": BOTH, "linger_s": (0, 1, 600),
+    "max_age_s": (1, 2), "max_bytes": (5000, 50000),
     "max_deliveries": (1, 2, 3), "max_inflight": (1, 4), "max_inflight_per_key": (1, 3),
     "max_messages": (5, 40), "on_max_age": ("drop", "dead_letter"),
     "on_reject": ("dead_letter", "retry"), "ordered": BOTH,
@@ -24,7 +25,8 @@ KEYWORDS = {
                  "hash_clientid"),
     "tenant": ("shop",),
 }
-DISCARDING = {"dead_letter_max_age_s", "dead_letter_max_bytes", "keep_dead_letters", "overflow"}
+DISCARDING = {"dead_letter_max_age_s", "dead_letter_max_bytes", "keep_dead_letters", "latest_only",
+              "overflow"}
 LETTER_ROUTES = (GROUP + "/dead_letters", *LETTER_LISTS.values())
 
 

@@ -40,6 +40,7 @@ const char *holdings_violation(struct machine *m);
 const char *routing_violation(const struct machine *m);
 const char *timeouts_violation(struct delayed *d);
 const char *lanes_violation(struct machine *m);
+const char *marks_violation(const struct machine *m);
 
 /* See state_allow_forgery(). */
 bool state_is_forged(void);

@@ -53,6 +53,7 @@ const char *state_violation(struct machine *m)
     if (!state_is_forged()) {
         CHECK(timeouts_violation(m->delayed));
         CHECK(lanes_violation(m));
+        CHECK(marks_violation(m));
     }
     return idle_consumers_violation(m->groups);
 }

@@ -230,6 +230,10 @@ bool groups_entry_ended(const struct groups *gs, const struct group_entry *e,
 {
     const struct message *msg = e->body->message;
     uint32_t age = e->group->policy.max_age_s;
+    if (job_marks_exist(e->marks) && gs->events.is_obsolete != NULL &&
+        gs->events.is_obsolete(gs->events.ctx, e, why)) {
+        return true;
+    }
     if (msg->expires_ms != 0 && msg->expires_ms <= gs->now_ms) {
         *why = GROUP_DROP_EXPIRED;
         return true;

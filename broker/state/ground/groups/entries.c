@@ -371,6 +371,7 @@ void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
     rows_persist(gs->rows, &g->row);
     struct group_entry *e = job_create(g, entry_id, body);
     e->publisher = origin->publisher;
+    e->marks = origin->marks;
     e->due_ms = gs->level >= JOB_DUE_LEVEL ? origin->due_ms : 0;
     e->node = (uint8_t)(origin->node % GROUP_NODES);
     rows_add(gs->rows, &e->row, ROW_GROUP_ENTRY, entry_id);

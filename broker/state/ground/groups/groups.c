@@ -245,6 +245,8 @@ const char *group_drop_name(unsigned drop)
         [GROUP_DROP_MEMBER] = "session_ended",
         [GROUP_DROP_DRAINED] = "drained",
         [GROUP_DROP_DENIED] = "denied",
+        [GROUP_DROP_CANCELLED] = "cancelled",
+        [GROUP_DROP_REPLACED] = "replaced",
     };
     return drop < GROUP_DROPS ? names[drop] : NULL;
 }
@@ -320,7 +322,8 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
 void groups_group_review(struct groups *gs, struct group *g)
 {
     if (g->busy || g->member_count > 0 || g->entry_count > 0 ||
-        g->lane != NULL || g->sides != NULL || g->policy.declared) {
+        g->lane != NULL || g->sides != NULL || g->policy.declared ||
+        g->newer_count > 0) {
         return;
     }
     if (groups_linger_drained(gs, g)) {

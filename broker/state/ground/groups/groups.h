@@ -53,8 +53,12 @@ enum group_drop {
     GROUP_DROP_MEMBER,     /* QoS 2, with a member that is gone */
     GROUP_DROP_DRAINED,    /* by an administrator */
     GROUP_DROP_DENIED,     /* no member has the right to it */
+    GROUP_DROP_CANCELLED,  /* with its job set */
+    GROUP_DROP_REPLACED,   /* latest_only */
     GROUP_DROPS
 };
+/* The reasons below this are losses. A publisher has asked for the others. */
+#define GROUP_LOSSES GROUP_DROP_CANCELLED
 /* "queue_full" ...; NULL for a number that is none. */
 const char *group_drop_name(unsigned drop);
 
@@ -184,14 +188,15 @@ struct group_entry {
     uint64_t assigned_ms;        /* to `member`; if deferred, until when */
     uint64_t number;             /* see share_job; 0: the groups time it */
     uint64_t due_ms;             /* see struct group_origin */
-    uint32_t publisher;          /* hash of its client id */
-    uint16_t deliveries;         /* how often it was handed out; stays at the
-                                    highest */
-    uint8_t node;                /* the publisher's */
-    uint8_t qos : 2;             /* of the message */
-    uint8_t handed : 2;          /* at which `member` got it, whatever that is
-                                    granted since */
-    uint8_t state : 2;           /* enum group_entry_state */
+    struct job_marks marks;
+    uint32_t publisher;  /* hash of its client id */
+    uint16_t deliveries; /* how often it was handed out; stays at the
+                            highest */
+    uint8_t node;        /* the publisher's */
+    uint8_t qos : 2;     /* of the message */
+    uint8_t handed : 2;  /* at which `member` got it, whatever that is
+                            granted since */
+    uint8_t state : 2;   /* enum group_entry_state */
     bool offered : 1;  /* assigned, but its member's node has not claimed it */
     bool deferred : 1; /* waiting, in group.deferred */
     /* Lost connections that it was charged for, up to GROUP_SUSPECT. */
@@ -207,6 +212,15 @@ struct group_entry {
     bool overdue : 1;    /* from level 10 on: see groups_default_time_out() */
     uint8_t strikes;     /* stays at the highest */
 };
+
+static inline struct group_origin
+group_entry_origin(const struct group_entry *e)
+{
+    return (struct group_origin){.node = e->node,
+                                 .publisher = e->publisher,
+                                 .due_ms = e->due_ms,
+                                 .marks = e->marks};
+}
 
 struct group {
     struct row row;            /* key: group id */
@@ -240,6 +254,7 @@ struct group {
     uint64_t assigned_bytes; /* of all members */
     uint64_t window_bytes;   /* of each member; depends on the level */
     uint64_t entry_count;    /* waiting and assigned */
+    uint64_t newer_count;    /* jobs in ground/latest.h; derived */
     struct wheel_item timer; /* not after the next message's end */
     uint32_t filter_place; /* among its filter's groups, from 1; 0: in none. For
                               the machine */
@@ -401,6 +416,9 @@ enum group_failure {
     GROUP_FAILURE_WITHDRAWN, /* for any other reason */
 };
 
+/* Where a job is, as far as its marks are concerned. */
+enum group_place { GROUP_PLACE_NONE, GROUP_PLACE_HEAD, GROUP_PLACE_MEMBER };
+
 /* What the groups want done; during groups_* calls. */
 struct groups_events {
     /* Give this entry to this online member (durable group); `again`: it may
@@ -468,6 +486,13 @@ struct groups_events {
     /* See group_is_in_topics_of(). May be NULL. */
     bool (*has_topic)(void *ctx, const struct holder *login,
                       struct bytes filter);
+    /* These two are called only for an entry with marks, and may be NULL. It is
+     * about to move, also while it is loaded. */
+    void (*moves)(void *ctx, struct group_entry *e, enum group_place from,
+                  enum group_place to);
+    /* Has it been cancelled or replaced? Sets `why` if so. */
+    bool (*is_obsolete)(void *ctx, const struct group_entry *e,
+                        enum group_drop *why);
     void *ctx;
 };
 

@@ -254,12 +254,32 @@ static void move_within_member(struct group_entry *e,
     }
 }
 
+static enum group_place place_of(enum job_state state)
+{
+    if (state == JOB_STATE_NEW || state == JOB_STATE_ENDED) {
+        return GROUP_PLACE_NONE;
+    }
+    return job_state_is_held(state) ? GROUP_PLACE_MEMBER : GROUP_PLACE_HEAD;
+}
+
+static __attribute__((noinline)) void
+report_move(struct group_entry *e, enum job_state from, enum job_state to)
+{
+    const struct groups_events *events = &e->group->groups->events;
+    if (events->moves != NULL && place_of(from) != place_of(to)) {
+        events->moves(events->ctx, e, place_of(from), place_of(to));
+    }
+}
+
 void job_move(struct group_entry *e, const struct job_place *to)
 {
     enum job_state from = job_state_of(e);
     assert((legal_moves[from] >> to->state & 1U) != 0);
     if (from != JOB_STATE_NEW) {
         rows_touch(e->group->groups->rows, &e->row);
+    }
+    if (job_marks_exist(e->marks)) {
+        report_move(e, from, to->state);
     }
     if (e->member != NULL && e->member == to->member) {
         move_within_member(e, to);

@@ -23,6 +23,8 @@
 #define ENTRY_HANDED_SHIFT 4u
 #define ENTRY_OFFERED      0x40u
 #define ENTRY_VOLATILE     0x80u
+/* With its node, from level 10 on. */
+#define ENTRY_MARKED 0x80u
 /* With a session behind it: it has refused the entry. */
 #define ENTRY_REFUSED (UINT64_C(1) << 62)
 /* Level 2 adds values only where the loader of level 1 accepts them, so that it
@@ -287,7 +289,8 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     state |= e->offered ? ENTRY_OFFERED : 0;
     state |= entry_has_level_3(e) ? ENTRY_LEVEL_3 : 0;
     buf_add_u8(out, (uint8_t)(state | (volatile_member ? ENTRY_VOLATILE : 0)));
-    buf_add_u8(out, e->node);
+    buf_add_u8(out, e->node | (job_marks_exist(e->marks) ? ENTRY_MARKED : 0));
+    job_marks_encode(out, e->marks);
     buf_add_u32(out, e->publisher);
     buf_add_uvarint(out, e->deliveries);
     buf_add_uvarint(out, e->member != NULL || e->deferred ? e->assigned_ms : 0);
@@ -531,6 +534,7 @@ struct entry_value {
     uint8_t strikes;
     uint32_t generation;
     uint64_t number, due_ms;
+    struct job_marks marks;
     struct bytes error;
     struct reader seen;
 };
@@ -546,6 +550,10 @@ static bool history_decode(const struct groups *gs, struct reader r,
     out->handed = state >> ENTRY_HANDED_SHIFT & 3u;
     out->state = state & ENTRY_STATE_MASK;
     out->node = reader_u8(&r);
+    if ((out->node & ENTRY_MARKED) != 0 && gs->level >= JOB_SETS_LEVEL) {
+        out->node ^= ENTRY_MARKED;
+        out->marks = job_marks_decode(&r);
+    }
     out->publisher = reader_u32(&r);
     out->deliveries = reader_uvarint(&r);
     out->assigned_ms = reader_uvarint(&r);
@@ -656,6 +664,7 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->overdue = (v->job_flags & JOB_OVERDUE) != 0;
     e->strikes = v->strikes;
     e->due_ms = v->due_ms;
+    e->marks = v->marks;
     struct reader seen = v->seen;
     while (reader_left(&seen) > 0) {
         uint64_t session = reader_uvarint(&seen);

@@ -133,6 +133,13 @@ void groups_delete(struct groups *gs, struct group_entry *e)
     groups_entry_drop(gs, e, GROUP_DROP_DRAINED);
 }
 
+void groups_discard(struct groups *gs, struct group_entry *e,
+                    enum group_drop why)
+{
+    assert(e->member == NULL && why >= GROUP_LOSSES);
+    groups_entry_drop(gs, e, why);
+}
+
 void groups_entry_age_out(struct groups *gs, struct group_entry *e,
                           enum group_drop why)
 {

@@ -24,6 +24,9 @@ void groups_retry(struct groups *gs, struct group_entry *e);
 uint64_t groups_retry_all(struct groups *gs, struct group *g, size_t max);
 /* Drops a waiting entry as GROUP_DROP_DRAINED. */
 void groups_delete(struct groups *gs, struct group_entry *e);
+/* The same as GROUP_DROP_CANCELLED or GROUP_DROP_REPLACED. */
+void groups_discard(struct groups *gs, struct group_entry *e,
+                    enum group_drop why);
 
 /* ---- side lanes */
 

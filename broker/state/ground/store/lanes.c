@@ -58,6 +58,21 @@ void lanes_destroy(struct lanes *ls)
     mem_free(ls);
 }
 
+void lanes_on_marks(struct lanes *ls, lane_marks_fn *fn, void *ctx)
+{
+    ls->on_marks = fn;
+    ls->marks_ctx = ctx;
+}
+
+static void report_marks(const struct lane *lane, uint32_t position,
+                         struct job_marks marks, bool is_added)
+{
+    const struct lanes *ls = lane->lanes;
+    if (job_marks_exist(marks) && ls->on_marks != NULL) {
+        ls->on_marks(ls->marks_ctx, lane, position, marks, is_added);
+    }
+}
+
 void lanes_enable(struct lanes *ls, uint64_t now_ms)
 {
     assert(ls->enabled_ms == 0);
@@ -413,6 +428,7 @@ void lane_record_encode(struct buf *out, const struct lane_record *record)
     if (record->shelf == 0) {
         message_parts_encode(out, &record->message);
     }
+    job_marks_encode(out, record->marks);
 }
 
 static void put(struct lane *lane, uint32_t position,
@@ -427,6 +443,7 @@ static void put(struct lane *lane, uint32_t position,
     struct bytes value = buf_bytes(&ls->scratch);
     uint64_t disk_bytes = disk_bytes_of(value.len - tag_bytes);
     store(lane, position, value);
+    report_marks(lane, position, record->marks, true);
     lane->count++;
     lane->bytes += message_parts_size(&record->message);
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
@@ -484,6 +501,9 @@ bool lane_record_decode(struct lane_record *out, struct bytes value)
         message_decode(&out->message, &r) != 0) {
         return false;
     }
+    if (reader_left(&r) > 0) {
+        out->marks = job_marks_decode(&r);
+    }
     return reader_done(&r);
 }
 
@@ -505,7 +525,8 @@ struct lane_receipt lane_receipt_of(uint32_t position, struct bytes value,
         .tag_bytes = record->shelf == 0 ? lane_tag_bytes(&record->message) : 0,
         .crc = hash_crc32c(0, value.p, value.len),
         .timed = record->time_ms != 0,
-        .shelf = record->shelf};
+        .shelf = record->shelf,
+        .marks = record->marks};
 }
 
 /* When a cluster of one replays its log, a dead letter may lack the name of its
@@ -539,6 +560,7 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     row_cache_remove(&ls->cache, ROW_RECORD, lane_key(lane, position), hole);
     lane->front += position == lane->front;
     lane->count--;
+    report_marks(lane, position, receipt->marks, false);
     lane->timed -= receipt->timed;
     lane->bytes -= receipt->size;
     lane->crc_sum -= receipt->crc;

@@ -19,6 +19,7 @@
 
 #include "base/wheel.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/store/job_marks.h"
 #include "broker/state/ground/store/lane_meter.h"
 #include "broker/state/ground/store/lane_side.h"
 #include "broker/state/ground/store/rows.h"
@@ -109,6 +110,7 @@ struct lane_record {
     struct bytes note; /* what the lane's owner knows about this delivery */
     uint64_t shelf;    /* 0, or where `message` is; appending ignores it */
     struct message_parts message;
+    struct job_marks marks;
 };
 
 /* What must be known about a record to remove it without reading it. */
@@ -120,6 +122,7 @@ struct lane_receipt {
     uint32_t crc;
     bool timed;
     uint64_t shelf; /* 0: none */
+    struct job_marks marks;
 };
 /* The same for a shared message. */
 struct shelf_receipt {
@@ -139,6 +142,11 @@ struct lanes_totals {
 
 struct lanes *lanes_create(struct rows *rs);
 void lanes_destroy(struct lanes *ls);
+/* `fn` is called when a record with marks is added or removed. */
+typedef void lane_marks_fn(void *ctx, const struct lane *lane,
+                           uint32_t position, struct job_marks marks,
+                           bool is_added);
+void lanes_on_marks(struct lanes *ls, lane_marks_fn *fn, void *ctx);
 
 /* The cluster has reached machine level 2. Until then no row is written, and
  * none of the functions that change a lane may be called. */

@@ -42,6 +42,8 @@ struct lanes {
     struct ordered stubs_by_record;
     struct wheel *timers;
     struct buf scratch;
+    lane_marks_fn *on_marks; /* may be NULL */
+    void *marks_ctx;
 };
 
 /* Allocates and indexes a lane. The caller sets up its row. */

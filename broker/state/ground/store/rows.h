@@ -41,6 +41,8 @@ enum row_table {
     ROW_ENDED,         /* needs machine level 4 */
     ROW_JOB_STUB,      /* needs machine level 4 */
     ROW_RETAINED_GONE, /* needs machine level 4 */
+    ROW_JOB_SET,       /* needs machine level 10 */
+    ROW_LATEST,        /* needs machine level 10 */
     ROW_TABLES
 };
 #define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)

@@ -1,0 +1,65 @@
+/* The policy `latest_only`. A topic has at most one job in its queue, the
+ * *queued* job, so two of its jobs neither overlap nor overtake each other.
+ * One *newer* job can wait in the topic's row, in memory. It goes on when the
+ * queued job:
+ *
+ *   waits in the head         at once, in that job's place
+ *   waits in a lane           in that job's place, when REFILL returns it
+ *   is held by a member       when it ends or comes back
+ *   waits after an attempt    at once, at the end of the queue
+ *
+ * So a topic keeps its turn however often it changes. Its row also outlasts the
+ * last job while a replay could bring back an older one.
+ *
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_MODEL_LATEST_ONLY_H
+#define BROKER_STATE_MODEL_LATEST_ONLY_H
+
+#include "broker/state/ground/groups/groups.h"
+
+struct lane_job;
+struct machine;
+
+/* The leader gives a sink its entries by id, so they must not change. */
+static inline bool latest_only_applies(const struct group *g)
+{
+    return g->policy.latest_only && g->durable && !g->policy.sink &&
+           !g->stream.reads;
+}
+
+/* For each job that such a group gets. True if the caller is to queue it, with
+ * the mark that `origin` then has. Otherwise it has been dealt with. */
+bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
+                       struct group_origin *origin);
+/* `job` is leaving a lane. If a newer job takes its place, this changes `job`,
+ * and returns a reference to the newer body; otherwise NULL. */
+struct body *latest_only_exchange(struct machine *m, struct group *g,
+                                  const struct body *body,
+                                  struct lane_job *job);
+/* Has a newer job replaced the one with this mark? */
+bool latest_only_is_replaced(const struct machine *m, uint64_t mark);
+
+/* Visits one row for each call, in no order: start with *cursor = 0. *body is
+ * its newer job if that is of this group, or else NULL. False at the end. Rows
+ * that change between calls may be missed. */
+bool latest_only_next_newer(const struct machine *m, const struct group *g,
+                            size_t *cursor, const struct body **body);
+
+/* These do nothing if the mark has no row. */
+void latest_only_note_entry(struct machine *m, struct group_entry *e,
+                            enum group_place to);
+void latest_only_note_record(struct machine *m, uint64_t mark,
+                             const struct lane *lane, uint32_t position,
+                             bool is_added);
+/* After its dead letter is stored. */
+void latest_only_note_letter(struct machine *m, uint64_t mark);
+
+/* At the end of a command: moves the newer jobs that can go on. */
+void latest_only_review(struct machine *m);
+
+/* After the groups and the job sets. Returns 0 or ERR_CORRUPT. */
+int latest_only_load(struct machine *m, uint64_t id, struct bytes value);
+/* For a salvage, which may have lost the record of the queued job. */
+void latest_only_salvage(struct machine *m, uint64_t mark, bool drops_newer);
+
+#endif
