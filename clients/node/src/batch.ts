@@ -36,6 +36,7 @@ export class Batch<Item, R> {
 
   constructor(
     private readonly publisher: Publisher, private readonly prepare: (item: Item) => Call<R>,
+    private readonly stopsAtError = false,
   ) {}
 
   async run(items: Iterable<Item> | AsyncIterable<Item>): Promise<(R | Error)[]> {
@@ -66,6 +67,7 @@ export class Batch<Item, R> {
       } catch (error) {
         this.#results[index] = error instanceof Error
           ? error : new TypeError('the item cannot be encoded', { cause: error });
+        if (this.stopsAtError) this.#halt = this.#results[index] as Error;
       }
     }
     return this.#openBytes >= WINDOW_BYTES || (index + 1) % ITEMS_PER_ITERATION === 0 ||
@@ -77,7 +79,7 @@ export class Batch<Item, R> {
     this.#openBytes += bytes + OVERHEAD_BYTES;
     this.publisher.sendItem(call.message, bytes, this.#delaysClose, (outcome, isOutage) => {
       this.#results[index] = outcome instanceof Error ? outcome : call.interpret(outcome);
-      if (isOutage && outcome instanceof Error) {
+      if ((isOutage || this.stopsAtError) && outcome instanceof Error) {
         this.#halt ??=
           new UnavailableError(`not sent after an earlier failure: ${outcome.message}`);
       }

@@ -10,6 +10,7 @@ import type { Settings } from './link';
 import { Publisher } from './publisher';
 import { isInOnError, reporter } from './reporter';
 import { Results, type StoredResult } from './results';
+import { addToSet, type JobSet, readSet, type SetItem, type SetOptions, sizeOfSet } from './sets';
 import { tlsOptions } from './trust';
 import {
   checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkResultTopic,
@@ -275,6 +276,34 @@ export class Client {
   }
 
   /**
+   * Stores up to a million jobs, and one follow-up job for when they have all ended. Returns
+   * 'pending' once all are stored, or else how the set has ended. After an error or a crash, repeat
+   * the call with the items in the same order: that doubles nothing.
+   */
+  async enqueueSet<T = unknown>(
+    name: string, items: Iterable<SetItem<T>> | AsyncIterable<SetItem<T>>, options: SetOptions,
+  ): Promise<ScheduleState> {
+    if (typeof options?.then !== 'object' || options.deadline === undefined) {
+      throw new TypeError('enqueueSet() needs the options then: { topic, data } and deadline');
+    }
+    checkOptions(options, 'then', 'deadline', 'size');
+    checkOptions(options.then, 'topic', 'data', 'properties');
+    const size = sizeOfSet(items, options.size);
+    const { topic, data, properties } = options.then;
+    const { message } =
+      this.#scheduleCall(name, topic, data, { delay: options.deadline, properties });
+    message.properties['job-set-size'] = String(size);
+    const state = scheduleStateOf(await this.#publisher.send(message));
+    return state !== 'pending' ? state : addToSet(this.#publisher, name, size, items,
+      ({ topic, data, ...rest }) => this.#enqueueCall(topic, data, rest));
+  }
+
+  /** The counts of a set, or undefined once its follow-up is stored. `topic` is the follow-up's. */
+  jobSet(name: string, topic: string): Promise<JobSet | undefined> {
+    return readSet(this.#publisher, name, topic);
+  }
+
+  /**
    * Sets a time-out, or replaces a pending one. A name that has ended gives 'duplicate', and a
    * warning through `onError`. So does a `dedupId` that another message to the topic has used.
    */
@@ -369,7 +398,10 @@ export class Client {
     return this.#call(checkTopic(topic), payload, properties);
   }
 
-  /** Cancels a time-out, and returns how it has ended. `topic` is the time-out's. */
+  /**
+   * Cancels a time-out, and returns how it has ended. `topic` is the time-out's. For a job set, it
+   * ends the waiting jobs, and the follow-up still comes.
+   */
   async cancel(name: string, topic: string): Promise<TimeoutState> {
     // With a key, a repeat would be answered as a duplicate, without the state.
     const answer = await this.#call(

@@ -10,6 +10,8 @@ export { createJob } from './job';
 export type { BatchHandler, CompleteOptions, Handler, Hook, Job, JobOptions, Result } from './job';
 export { decodeBigInts } from './json';
 export type { StoredResult } from './results';
+export { jobSetOf } from './sets';
+export type { JobSet, SetItem, SetOptions } from './sets';
 export type { Codec, Credentials, Duration, Properties } from './values';
 export type {
   Backoff, BatchOptions, Worker, WorkerState, WorkerStatus, WorkOptions,

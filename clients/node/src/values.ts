@@ -24,6 +24,7 @@ export const BROKER_PROPERTIES = new Set([
   'job-required', 'delayed-id', 'delayed-once', 'delayed-every', 'delayed-times', 'delayed-until',
   'delayed-cron', 'delayed-timezone', 'delayed-cancel', 'if-job-unfinished',
   'job-result-topic', 'job-failure', 'retained-expiry',
+  'job-set', 'job-set-index', 'job-set-size',
 ]);
 
 const UNITS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };

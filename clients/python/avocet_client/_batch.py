@@ -60,7 +60,9 @@ async def _as_async(items: Iterable[Mapping[str, Any]]) -> AsyncIterator[Mapping
 class Batch:
     """Each counter has one writer: the caller's thread, or for `_finished_bytes` the network's."""
 
-    def __init__(self, core: Core, prepare: Callable[..., Call[Outcome]]) -> None:
+    def __init__(self, core: Core, prepare: Callable[..., Call[Outcome]],
+                 stops_at_error: bool = False) -> None:
+        self._stops_at_error = stops_at_error  # its caller then raises that error
         self._core = core
         self._prepare = prepare
         self._context = contextvars.copy_context()
@@ -149,12 +151,13 @@ class Batch:
 
     def _fail(self, index: int, error: Exception) -> None:
         self._results[index] = error
-        if isinstance(error, AvocetError) and error._is_outage and not self._halt:
+        is_outage = isinstance(error, AvocetError) and error._is_outage
+        if (is_outage or self._stops_at_error) and not self._halt:
             self._halt = UnavailableError(f"not sent after an earlier failure: {error}")
 
     def _warn_of_failures(self) -> None:
         errors = [result for result in self._results if isinstance(result, Exception)]
-        if errors:
+        if errors and not self._stops_at_error:
             self._core.log.write(
                 logging.WARNING, "%d of %d items of %s_many() failed; the first: %s", len(errors),
                 len(self._results), self._prepare.__name__, errors[0], context=self._context)

@@ -18,9 +18,10 @@ from urllib.parse import unquote, urlsplit
 from ._batch import Batch, EnqueueItem, ScheduleItem
 from ._connection import Address, close_inherited_sockets
 from ._control import AsyncWorker, Worker
-from ._core import ClientStatus, Core, Operation, Outcome
+from ._core import ClientStatus, Core, Operation, Outcome, ScheduleState
 from ._handler import Hook
 from ._link import Credentials, Settings
+from ._sets import FollowUp, Producer, SetItem, job_set
 from ._values import Decoder, Duration, Encoder, encode_json, integer, milliseconds
 from ._worker import Consumer
 
@@ -204,6 +205,7 @@ class Client(_Base):
     settle = _blocking(Core.settle)
     try_settle = _blocking(Core.try_settle)
     cancel = _blocking(Core.cancel)
+    job_set = _blocking(job_set)
     result = _blocking(Core.result)
     work = _blocking(Core.work)
     work_batch = _blocking(Core.work_batch)
@@ -216,6 +218,17 @@ class Client(_Base):
         for them. Once an item has had no answer within `timeout`, the rest are not sent.
         """
         return Batch(core := self._core, core.enqueue).run(items)
+
+    def enqueue_set(self, name: str, items: Iterable[SetItem], *, then: FollowUp,
+                    deadline: Duration, size: int | None = None) -> ScheduleState:
+        """Stores up to a million jobs, and the job `then` for when they have all ended.
+
+        Returns "pending" once all are stored, or else how the set has ended. After an error or a
+        crash, repeat the call with the items in the same order: that doubles nothing.
+        deadline: `then` comes after this time at the latest. Unfinished jobs then run uncounted.
+        size: the number of items, if they have no length.
+        """
+        return Producer(self._core, name, items, then, deadline, size).run(items)
 
     def schedule_many(self, items: Iterable[ScheduleItem]) -> list[Outcome | Exception]:
         """Like enqueue_many(), with the arguments of schedule()."""
@@ -256,6 +269,7 @@ class AsyncClient(_Base):
     settle = _awaitable(Core.settle)
     try_settle = _awaitable(Core.try_settle)
     cancel = _awaitable(Core.cancel)
+    job_set = _awaitable(job_set)
     result = _awaitable(Core.result)
     work = _awaitable(Core.work)
     work_batch = _awaitable(Core.work_batch)
@@ -265,6 +279,12 @@ class AsyncClient(_Base):
                            ) -> list[Outcome | Exception]:
         """See Client.enqueue_many()."""
         return await Batch(core := self._core, core.enqueue).arun(items)
+
+    async def enqueue_set(self, name: str, items: Iterable[SetItem] | AsyncIterable[SetItem], *,
+                          then: FollowUp, deadline: Duration,
+                          size: int | None = None) -> ScheduleState:
+        """See Client.enqueue_set()."""
+        return await Producer(self._core, name, items, then, deadline, size).arun(items)
 
     async def schedule_many(self, items: Iterable[ScheduleItem] | AsyncIterable[ScheduleItem]
                             ) -> list[Outcome | Exception]:

@@ -392,7 +392,10 @@ class Core:
         return Call(call.message, _settle_state)
 
     def cancel(self, name: str, topic: str) -> Call[TimeoutState]:
-        """Cancels a time-out, and returns how it has ended. `topic` is the time-out's."""
+        """Cancels a time-out, and returns how it has ended. `topic` is the time-out's.
+
+        For a job set, it ends the waiting jobs, and the follow-up still comes.
+        """
         # With a key, a repeat would be answered as a duplicate, without the state.
         message = Message(f"$delayed/0;id={check_name(name)}/{check_topic(topic)}", b"", {})
         return Call(message, lambda answer: (

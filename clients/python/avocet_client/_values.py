@@ -30,7 +30,8 @@ BROKER_PROPERTIES = frozenset((
     "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
     "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times", "delayed-until",
     "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished",
-    "job-result-topic", "job-failure", "retained-expiry"))
+    "job-result-topic", "job-failure", "retained-expiry", "job-set", "job-set-index",
+    "job-set-size"))
 
 
 def integer(what: str, value: int, least: int, most: int) -> int:

@@ -3,6 +3,7 @@ package avocet.client;
 import avocet.client.ClientStatus.State;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -90,6 +91,23 @@ public final class AsyncClient {
   public CompletableFuture<List<ItemResult>> enqueueMany(
       Iterable<Message> messages, Duration delay) {
     return inBackground(enqueueBatch(messages, delay));
+  }
+
+  /** See {@link AvocetClient#enqueueSet(String, Collection, Message, Duration)}. */
+  public CompletableFuture<ScheduleState> enqueueSet(
+      String name, Collection<Message> messages, Message then, Duration deadline) {
+    return enqueueSet(name, messages, messages.size(), then, deadline);
+  }
+
+  /** The same for an iterable of {@code size} messages. Another thread reads them. */
+  public CompletableFuture<ScheduleState> enqueueSet(
+      String name, Iterable<Message> messages, int size, Message then, Duration deadline) {
+    return inBackground(setBatch(name, messages, size, then, deadline));
+  }
+
+  /** See {@link AvocetClient#jobSet}. */
+  public CompletableFuture<Optional<JobSet>> jobSet(String name, String topic) {
+    return start(SetProducer.read(name, topic));
   }
 
   /** See {@link AvocetClient#scheduleMany}. Another thread reads the items. */
@@ -205,6 +223,11 @@ public final class AsyncClient {
     Checks.milliseconds("delay", delay, 0, Schedule.DELAY_MAX_MS);
     return new Batch(publisher, Log.isInAppender())
         .begin("enqueueMany", messages, message -> Call.enqueue(message, delay, codec()));
+  }
+
+  Supplier<ScheduleState> setBatch(
+      String name, Iterable<Message> messages, int size, Message then, Duration deadline) {
+    return new SetProducer(name, size, codec()).begin(publisher, messages, then, deadline);
   }
 
   Supplier<List<ItemResult>> scheduleBatch(Iterable<ScheduleItem> items) {

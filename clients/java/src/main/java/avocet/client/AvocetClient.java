@@ -1,6 +1,7 @@
 package avocet.client;
 
 import java.time.Duration;
+import java.util.Collection;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletionException;
@@ -73,6 +74,27 @@ public final class AvocetClient implements AutoCloseable {
     return async.enqueueBatch(messages, delay).get();
   }
 
+  /**
+   * Stores up to a million jobs, and the job {@code then} for when they have all ended, or for the
+   * deadline. Returns PENDING once all are stored, or else how the set has ended. After an error or
+   * a crash, repeat the call with the messages in the same order: that doubles nothing.
+   */
+  public ScheduleState enqueueSet(
+      String name, Collection<Message> messages, Message then, Duration deadline) {
+    return enqueueSet(name, messages, messages.size(), then, deadline);
+  }
+
+  /** The same for an iterable of {@code size} messages, which it reads as there is room. */
+  public ScheduleState enqueueSet(
+      String name, Iterable<Message> messages, int size, Message then, Duration deadline) {
+    return async.setBatch(name, messages, size, then, deadline).get();
+  }
+
+  /** Returns the counts of a set until its follow-up is stored. The topic is the follow-up's. */
+  public Optional<JobSet> jobSet(String name, String topic) {
+    return async.await(SetProducer.read(name, topic));
+  }
+
   /** Like enqueueMany(), with the arguments of schedule(). */
   public List<ItemResult> scheduleMany(Iterable<ScheduleItem> items) {
     return async.scheduleBatch(items).get();
@@ -105,7 +127,10 @@ public final class AvocetClient implements AutoCloseable {
     return async.await(Call.trySettle(name, message, async.codec()));
   }
 
-  /** Cancels a time-out, and returns how it has ended. The topic is the time-out's. */
+  /**
+   * Cancels a time-out, and returns how it has ended. The topic is the time-out's. For a job set,
+   * it ends the waiting jobs, and the follow-up still comes.
+   */
   public TimeoutState cancel(String name, String topic) {
     return async.await(Call.cancel(name, topic));
   }

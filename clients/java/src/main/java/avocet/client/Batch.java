@@ -15,6 +15,8 @@ final class Batch {
   private final Publisher publisher;
   /** A warning would bring the appender's next call. */
   private final boolean isOfAppender;
+  /** Its caller then throws that error. */
+  private final boolean stopsAtError;
   // These are guarded by this.
   private final List<ItemResult> results = new ArrayList<>();
   private long openBytes;
@@ -23,8 +25,17 @@ final class Batch {
   private boolean interrupted;
 
   Batch(Publisher publisher, boolean isOfAppender) {
+    this(publisher, isOfAppender, false);
+  }
+
+  private Batch(Publisher publisher, boolean isOfAppender, boolean stopsAtError) {
     this.publisher = publisher;
     this.isOfAppender = isOfAppender;
+    this.stopsAtError = stopsAtError;
+  }
+
+  static Batch stoppingAtError(Publisher publisher) {
+    return new Batch(publisher, false, true);
   }
 
   /** Returns the blocking part, which must be run. From now on, close() waits for a collection. */
@@ -49,7 +60,7 @@ final class Batch {
         Thread.currentThread().interrupt();
       }
     }
-    if (!isOfAppender) {
+    if (!isOfAppender && !stopsAtError) {
       warnOfFailures(name);
       Log.flushed().join();
     }
@@ -101,8 +112,9 @@ final class Batch {
 
   private synchronized void finish(int index, long bytes, ItemResult result) {
     results.set(index, result);
-    if (result.error() instanceof AvocetException error && error.isOutage) {
-      halt(error.getMessage());
+    if (result.error() instanceof AvocetException error && error.isOutage
+        || stopsAtError && !result.isSuccess()) {
+      halt(result.error().getMessage());
     }
     openBytes -= bytes;
     assert openBytes >= 0;

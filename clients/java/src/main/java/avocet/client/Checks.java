@@ -16,7 +16,8 @@ final class Checks {
       "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
       "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times",
       "delayed-until", "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished",
-      UserProperties.RESULT_TOPIC, "job-failure", "retained-expiry");
+      UserProperties.RESULT_TOPIC, "job-failure", "retained-expiry",
+      "job-set", "job-set-index", "job-set-size");
 
   private static final int LEVELS_MAX = 198; // the broker's fixed limit, less a prefix
   private static final Pattern NOT_IN_MQTT =

@@ -1,0 +1,45 @@
+// A program of test_library_sets.py, which has its output.
+const {EventEmitter, once} = require("node:events");
+const {connect, jobSetOf, NoGroupError, PermanentError} = require("../../clients/node");
+
+const [url, topic] = process.argv.slice(2);
+const options = {then: {topic: `done/${topic}`}, deadline: "1h"};
+const itemsOf = (count) => Array.from({length: count}, (_, data) => ({topic, data}));
+const fails = (call, kind) => call.then(() => "none", (e) => e instanceof kind ? "error" : e);
+
+async function main() {
+  const client = await connect(url, {onError() {}});
+  const ends = new EventEmitter();
+  await client.work(`done/${topic}`, (job) => ends.emit("end", jobSetOf(job)));
+  const show = ([set]) =>
+    console.log("follow-up:", set.state, set.size, set.done, set.failed, set.cancelled);
+
+  const items = itemsOf(3000);
+  const broken = items.map((item) => item.data === 3 ? {topic: "#"} : item);
+  console.log("bad item:", await fails(client.enqueueSet("one", broken, options), TypeError));
+  const {state, added, done} = await client.jobSet("one", `done/${topic}`);
+  console.log("progress:", state, added, done);
+  console.log("repeat:", await client.enqueueSet("one", items.values(), {...options, size: 3000}));
+  let end = once(ends, "end");
+  const runs = [];
+  const worker = client.worker(topic, (job) => {
+    runs.push(job.data);
+    if (job.data === 7) throw new PermanentError("bad");
+  }, {concurrency: 100});
+  show(await end);
+  await worker.stop();
+  console.log("ran once:", new Set(runs).size === runs.length && runs.length);
+  console.log("after the end:", await client.enqueueSet("one", items, options),
+    await client.jobSet("one", `done/${topic}`) ?? "none");
+
+  const short = client.enqueueSet("two", itemsOf(4).values(), {...options, size: 5});
+  console.log("short:", await fails(short, RangeError));
+  end = once(ends, "end");
+  console.log("cancel:", await client.cancel("two", `done/${topic}`));
+  show(await end);
+  const lost = client.enqueueSet("three", [{topic: "nowhere"}], options);
+  console.log("no group:", await fails(lost, NoGroupError));
+  await client.close();
+}
+
+main();

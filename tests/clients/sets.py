@@ -1,0 +1,57 @@
+"""A program of test_library_sets.py, which has its output."""
+import asyncio
+import logging
+import queue
+import sys
+
+from avocet_client import AsyncClient, Client, JobSet, NoGroupError, PermanentError
+
+url, topic = sys.argv[1:]
+done = "done/" + topic
+options = {"then": {"topic": done}, "deadline": "1h"}
+items = [{"topic": topic, "data": number} for number in range(3000)]
+ends, runs = queue.SimpleQueue(), []
+
+
+def fails(kind, *arguments, **more):
+    try:
+        client.enqueue_set(*arguments, **options, **more)
+    except kind:
+        return "error"
+    return "none"
+
+
+def handle(job):
+    runs.append(job.data)
+    if job.data == 7:
+        raise PermanentError("bad")
+
+
+def show_follow_up():
+    end = ends.get()
+    print("follow-up:", end.state, end.size, end.done, end.failed, end.cancelled)
+
+
+async def repeat():
+    async with AsyncClient(url) as other:
+        return await other.enqueue_set("one", iter(items), size=3000, **options)
+
+
+logging.disable()
+with Client(url) as client:
+    client.work(done, lambda job: ends.put(JobSet.of(job)))
+    print("bad item:", fails(ValueError, "one", [*items[:3], {"topic": "#"}, *items[4:]]))
+    progress = client.job_set("one", done)
+    print("progress:", progress.state, progress.added, progress.done)
+    print("repeat:", asyncio.run(repeat()))
+    worker = client.worker(topic, handle, concurrency=20)
+    show_follow_up()
+    worker.stop()
+    print("ran once:", len(set(runs)) == len(runs) and len(runs))
+    print("after the end:", client.enqueue_set("one", items, **options),
+          client.job_set("one", done) or "none")
+
+    print("short:", fails(ValueError, "two", iter(items[:4]), size=5))
+    print("cancel:", client.cancel("two", done))
+    show_follow_up()
+    print("no group:", fails(NoGroupError, "three", [{"topic": "nowhere"}]))

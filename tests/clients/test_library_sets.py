@@ -1,0 +1,69 @@
+"""Job sets through each library.
+
+A program gets a URL and a topic. It runs three sets, and prints one line for each result.
+"""
+import pathlib
+import re
+import tempfile
+import unittest
+
+import system_modules  # noqa: F401
+from ctl import ctl
+from testlib import libraries
+from testlib.library_case import PATIENCE_S, LibraryCase
+
+EXPECTED = """\
+bad item: error
+progress: running 3 0
+repeat: pending
+follow-up: finished 3000 2999 1 0
+ran once: 3000
+after the end: fired none
+short: error
+cancel: cancelled
+follow-up: cancelled 5 0 0 5
+no group: error
+"""
+
+
+class Sets:
+    def test_a_set_is_resumed_counted_and_cancelled(self):
+        self.group(declared=True)
+        with libraries.start(libraries.ROOT / "tests/clients" / self.program,
+                             *libraries.urls(self.node), self.topic) as run:
+            try:
+                self.assertEqual(run.communicate(timeout=PATIENCE_S)[0], EXPECTED)
+            finally:
+                run.kill()
+        self.assertEqual(run.returncode, 0)
+
+
+class GuideTest(LibraryCase):
+    def test_the_example(self):
+        guide = (libraries.ROOT / "docs/guides/job-sets.md").read_text()
+        blocks = dict(re.findall(r"```(\w+)\n(.*?)```", guide, re.S))
+        for line in blocks["sh"].splitlines():
+            ctl(self.node, *line.replace("'", "").split()[1:])
+        program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "guide.py")
+        program.write_text("\n".join([
+            "import queue, sys",
+            "from avocet_client import Client, JobSet",
+            f"avocet, lines = Client({libraries.urls(self.node)}), queue.SimpleQueue()",
+            "show_price, print = lambda *label: None, lines.put",
+            blocks["python"],
+            "sys.stdout.writelines(sorted(lines.get(timeout=60) + '\\n' for _ in range(2)))",
+            "avocet.close()"]))
+        with libraries.start(program) as process:
+            self.assertEqual(process.stdout.read(), blocks["text"])
+
+
+class NodeTest(Sets, LibraryCase):
+    program = "sets.js"
+
+
+class PythonTest(Sets, LibraryCase):
+    program = "sets.py"
+
+
+if __name__ == "__main__":
+    unittest.main()
