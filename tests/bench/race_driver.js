@@ -1,8 +1,9 @@
-// One process of race.py or bulk.py, for either Node.js library. See race_driver.py.
+// One process of race.py, bulk.py or job_set.py, for either Node.js library. See race_driver.py.
 const assert = require("assert");
 const readline = require("readline");
 
 const DELAY_MS = 900000, CONCURRENCY = 100, BULK_JOBS = 1000, BULK_CALLS = 2;
+const FOLLOW_UP = "orders/done";
 
 const dataOf = id => ({id, text: "x".repeat(64)});
 
@@ -26,11 +27,17 @@ async function avocet({port, username, password}) {
     },
     bulk: async count =>
       (await client.enqueueMany(itemsOf(count))).filter(result => result === "accepted").length,
+    workOnSets: followUp => Promise.all([
+      client.work("orders/mail", () => {}, {concurrency: CONCURRENCY}),
+      client.work(FOLLOW_UP, followUp)]),
+    addSet: async (name, size) => assert.equal("pending",
+      await client.enqueueSet(name, itemsOf(size), {then: {topic: FOLLOW_UP}, deadline: "1h", size})),
+    cancelSet: async name => assert.equal("cancelled", await client.cancel(name, FOLLOW_UP)),
   };
 }
 
 async function bullmq({port, password}) {
-  const {Queue, Worker} = require("bullmq");
+  const {FlowProducer, Queue, Worker} = require("bullmq");
   const connection = {host: "127.0.0.1", port, password};
   const queue = new Queue("orders", {connection});
   await queue.waitUntilReady();
@@ -56,18 +63,29 @@ async function bullmq({port, password}) {
       }));
       return stored;
     },
+    workOnSets: followUp => Promise.all([
+      new Worker("orders", async () => {}, {connection, concurrency: CONCURRENCY}).waitUntilReady(),
+      new Worker("done", followUp, {connection}).waitUntilReady()]),
+    addSet: (name, size) => new FlowProducer({connection}).add({
+      name, queueName: "done", children: Array.from(itemsOf(size),
+        ({data}) => ({name: "mail", queueName: "orders", data, opts: {removeOnComplete: true}})),
+    }),
   };
 }
 
 async function main() {
   const consumed = new Set();
-  let shop, nextId = 0;
+  let shop, nextId = 0, followUps = 0;
   const commands = {
     connect: async task => void (shop = await {avocet, bullmq}[task.system](task)),
     work: async () => void await shop.work(async job => void consumed.add(job.data.id)),
     consumed: () => consumed.size,
     declare: () => shop.declare(),
     bulk: ({jobs}) => shop.bulk(jobs),
+    workOnSets: async () => void await shop.workOnSets(async () => void followUps++),
+    addSet: async ({name, jobs}) => void await shop.addSet(name, jobs),
+    cancelSet: ({name}) => shop.cancelSet(name),
+    followUps: () => followUps,
     async produce({seconds, calls, pays}) {
       const firstId = nextId, endMs = Date.now() + 1000 * seconds;
       await Promise.all(Array.from({length: calls}, async () => {
