@@ -89,8 +89,7 @@ REFERENCE_HEAD = """# Commands of avocetctl
 
 `avocetctl help COMMAND` and `man avocetctl` add details and examples.
 [Manage over HTTP](../guides/http-api.md#avocetctl) shows how to connect.
-In every command, `groups` is another name for `queues`, and `groups queue` is `queues jobs`.
-Alarms use these names, because every version of `avocetctl` knows them."""
+In every command, `groups` is another name for `queues`, and `groups queue` is `queues jobs`."""
 
 BASH = r"""
 _avocetctl()

@@ -17,7 +17,12 @@ INTRODUCTION = """\
 # HTTP routes
 
 All paths are below `/api/v5`. [Manage over HTTP](../guides/http-api.md) shows how to log in.
-A node serves the fields and roles of each route at `/api-docs` and `/api/v5/openapi.json`."""
+A node serves the fields, roles and exact statuses of each route at `/api-docs` and
+`/api/v5/openapi.json`.
+
+A route answers 200 unless it lists other statuses of success. One with a `{name}` in its path can
+answer 404. *Paged* stands for the parameters `page` and `limit`."""
+MIN_SHARED_PARAMETERS = 8  # a route refers to an earlier one that has as many, and the same
 
 
 def row(cells: list[str]) -> str:
@@ -28,21 +33,36 @@ def section(title: str, columns: list[str], rows: list[list[str]]) -> str:
     return "\n".join([f"## {title}\n", row(columns), "|---" * len(columns) + "|", *map(row, rows)])
 
 
-def route_cells(route: str, operation: dict[str, Any]) -> list[str]:
-    success = operation.get("status", 200 if "answer" in operation else 204)
+def parameters_of(route: str, operation: dict[str, Any], first_routes: dict[str, str]) -> str:
+    """`first_routes` has the earlier lists of parameters, each with the first route to take it."""
     names = [word.partition(":")[0] for word in operation.get("query", "").split()]
-    return [f"`{route}`", operation["summary"], ", ".join(f"`{name}`" for name in names),
-            ", ".join(map(str, [success, *operation.get("also", [])]))]
+    text = ", ".join(f"`{name}`" for name in names).replace("`page`, `limit`", "paged")
+    first = first_routes.setdefault(text, route)
+    return f"as `{first}`" if first != route and len(names) >= MIN_SHARED_PARAMETERS else text
+
+
+def statuses_of(route: str, operation: dict[str, Any]) -> str:
+    """Leaves out those that the introduction gives."""
+    codes = [operation.get("status", 200 if "answer" in operation else 204),
+             *operation.get("also", [])]
+    implied = {404} if "{" in route else set()
+    if [code for code in codes if code < 300] == [200]:
+        implied.add(200)
+    return ", ".join(str(code) for code in codes if code not in implied)
 
 
 def render(api: dict[str, Any]) -> str:
-    statuses = [[code, status["description"], "any" if status.get("common") else "as listed"]
-                for code, status in api["statuses"].items()]
+    statuses = [[code, status["description"]] for code, status in api["statuses"].items()]
+    common = ", ".join(code for code, status in api["statuses"].items() if status.get("common"))
+    first_routes: dict[str, str] = {}
     routes: dict[str, list[list[str]]] = {}
     for route, operation in api["operations"].items():
-        routes.setdefault(operation["tag"], []).append(route_cells(route, operation))
-    parts = [INTRODUCTION, section("Statuses", ["Status", "Meaning", "Routes"], statuses)]
-    parts += [section(tag, ["Route", "Purpose", "Query parameters", "Statuses"], rows)
+        details = parameters_of(route, operation, first_routes), statuses_of(route, operation)
+        routes.setdefault(operation["tag"], []).append(
+            [f"`{route}`", operation["summary"], "; ".join(filter(None, details))])
+    parts = [INTRODUCTION, section("Statuses", ["Status", "Meaning"], statuses),
+             f"Any route can answer {common}."]
+    parts += [section(tag, ["Route", "Purpose", "Query parameters; statuses"], rows)
               for tag, rows in routes.items()]
     return "\n\n".join(parts) + "\n"
 

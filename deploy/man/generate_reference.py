@@ -16,9 +16,26 @@ KEYWORDS = re.compile(r"([a-z0-9_]+(?:, [a-z0-9_]+)*): (.*)")
 
 OPTIONS_HEAD = """# Options
 
-Each entry shows an option with its default, or with an example if it has no default.
-[Configuration](configuration.md) explains the syntax, reloads and cluster-wide values.
+Unless an entry says otherwise:
+
+- **The value that it shows is the default.** A default of 0 or -1 means no limit.
+- **A [reload](configuration.md#reload) applies a change.**
+
+[Configuration](configuration.md) explains the syntax and cluster-wide values.
 `avocetctl config get NAME` shows the configured value, which is 0 for an automatic limit."""
+
+# Options that few installations need. They follow the others of their section.
+ADVANCED = """port bind_address bind_interface socket_domain max_qos max_topic_alias
+max_topic_alias_broker proxy_protocol_v2_require_tls tls_keyform ciphers ciphers_tls1.3 dhparamfile
+capath disable_client_cert_date_checks use_subject_as_username round_robin local_clientid
+local_cleansession try_private notifications_local_only notification_topic bridge_bind_address
+bridge_receive_maximum bridge_outgoing_retain bridge_attempt_unsubscribe bridge_capath
+bridge_require_ocsp bridge_identity bridge_ciphers bridge_alpn start_type local_username
+bridge_tcp_keepalive bridge_max_topic_alias auto_id_prefix listener_auto_id_prefix max_topic_levels
+max_topic_length max_filters_per_subscribe response_information server_reference
+enforce_receive_maximum max_inflight_bytes takeover_rate max_queue_head_messages delayed_expiry
+busy_poll gather_interval cluster_advertise cluster_join cluster_secret_file
+cluster_secondary_secret_file cluster_election_timeout cluster_heartbeat cluster_lease""".split()
 
 POLICIES_HEAD = """# Policy keywords
 
@@ -31,11 +48,8 @@ POLICIES_HEAD = """# Policy keywords
 
 ALARMS_HEAD = """# Alarms
 
-Each name links to the alarm's cause and remedy. Some alarms change their
-[severity](../operations/monitoring.md#alarms) with the situation.
-
-| Alarm | Title in the dashboard | Usual severity |
-|---|---|---|"""
+Each name links to the alarm's cause and remedy. The alarms are grouped by their usual
+[severity](../operations/monitoring.md#alarms), which can change with the situation."""
 
 
 def read(name: str) -> str:
@@ -60,17 +74,30 @@ def entries() -> Iterator[tuple[str, list[str]]]:
                [line.lstrip("#") for line in lines if re.match(r"#?\w", line)])
 
 
+def option_row(text: str, examples: list[str]) -> str:
+    """Leaves out what the page's introduction says of all options."""
+    shown = re.escape(examples[0].partition(" ")[2])
+    text = re.sub(rf" Default: {shown}( \(no limit\))?\.(?= |$)", "", text)
+    text = text.removesuffix(" Reloadable.").replace(" Reloadable; can be", " Can be")
+    cell = "<br>".join(f"`{line}`" for line in examples).replace("|", r"\|")
+    return f"| {cell} | {markdown(text)} |"
+
+
 def options() -> Iterator[str]:
-    table = "\n| Option | Meaning |\n|---|---|"
-    yield from (OPTIONS_HEAD, table)
+    sections: list[tuple[str, dict[str, str]]] = [(OPTIONS_HEAD, {})]
     for text, examples in entries():
         if text.startswith("---- "):
             title, _, note = text.removeprefix("---- ").partition(". ")
-            yield f"\n## {title.rstrip('.')}\n\n{markdown(note)}".rstrip()
-            yield table
+            sections.append((f"\n## {title.rstrip('.')}\n\n{markdown(note)}".rstrip(), {}))
         elif not KEYWORDS.match(text) or examples:
-            cell = "<br>".join(f"`{line}`" for line in examples).replace("|", r"\|")
-            yield f"| {cell} | {markdown(text)} |"
+            sections[-1][1][examples[0].split()[0]] = option_row(text, examples)
+    unknown = set(ADVANCED).difference(*(rows for _, rows in sections))
+    assert not unknown, f"{CONFIGURATION} has no entry for {unknown}"
+    table = "\n| Option | Meaning |\n|---|---|"
+    for head, rows in sections:
+        yield from (head, table, *(row for name, row in rows.items() if name not in ADVANCED))
+        if advanced := [row for name, row in rows.items() if name in ADVANCED]:
+            yield from ("\n### Advanced", table, *advanced)
 
 
 def policies() -> Iterator[str]:
@@ -87,9 +114,10 @@ def alarms() -> Iterator[str]:
     titles = dict(re.findall(r'"alarm\.(\w+)": "(.*)"', read("admin/dashboard/texts/en.js")))
     rows = re.findall(r'\{"(\w+)",\s+SEVERITY_(\w+)', read(ALARMS))
     assert len(rows) == read(ALARMS).count("    [ALARM_"), f"cannot read a row of {ALARMS}"
-    for name, severity in sorted(rows):
-        yield (f"| [`{name}`](../operations/troubleshooting.md#{name}) | {titles[name]} "
-               f"| {severity.lower()} |")
+    for severity in "CRITICAL", "WARNING", "NOTICE":
+        yield f"\n## {severity.capitalize()}\n\n| Alarm | Title in the dashboard |\n|---|---|"
+        for name in sorted(name for name, usual in rows if usual == severity):
+            yield f"| [`{name}`](../operations/troubleshooting.md#{name}) | {titles[name]} |"
 
 
 def main() -> None:
