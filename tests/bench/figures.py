@@ -105,7 +105,8 @@ def machine(options):
 
 def stolen(result):
     """Pauses of a virtual machine show in every tail."""
-    return " (%.0f %% steal)" % result["steal"]
+    percent = round(result["steal"])
+    return " (%d %% steal)" % percent if percent else ""
 
 
 def order_timeouts(options):
