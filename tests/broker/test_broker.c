@@ -426,9 +426,10 @@ Test(broker, a_reload_changes_limits)
     end_changed();
 }
 
-Test(broker, a_reload_closes_a_door_to_who_comes_later)
+Test(broker, a_reload_that_forbids_anonymous_clients_disconnects_them)
 {
     struct mqtt_client c;
+    struct mqtt_packet packet;
     struct mqtt_connect opt = {.client_id = "d"};
     broker_up();
     broker_await();
@@ -436,7 +437,9 @@ Test(broker, a_reload_closes_a_door_to_who_comes_later)
     change();
     changed.listeners[0].policy.anonymous = false;
     reload();
-    publish(&c, "t", "still here", 1);
+    cr_assert_eq(mqtt_client_receive(&c, &packet, MQTT_TIMEOUT_MS), 1);
+    cr_assert_eq(packet.type, MQTT_DISCONNECT);
+    cr_assert_eq(packet.reason, 0x87);
     mqtt_client_close(&c);
     cr_assert_eq(mqtt_client_connect(&c, port(), &opt), 0x87);
     mqtt_client_close(&c);

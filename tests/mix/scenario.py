@@ -126,7 +126,15 @@ def read_stream(api, name, receiver):
             receiver.completed.add(receiver.receive(row["topic"], payload))
 
 
+def delete_refused_requests(api):
+    """A request that was refused without an answer, as at QoS 0, is kept but never replayed."""
+    route = ending.letters_route("$misaddressed")
+    for letter in api.rows(route, reason="bad_request"):
+        api.call("DELETE " + route, id=letter["id"])
+
+
 def missing_after_replay(world):
+    delete_refused_requests(world.api)
     ending.replay(world.api)
     for stream in world.receivers(Stream):
         read_stream(world.api, stream.name, stream)
