@@ -169,6 +169,15 @@ void job_sets_note_cancelled(struct job_sets *sets, uint64_t id)
     }
 }
 
+void job_sets_forget_records(struct job_sets *sets)
+{
+    size_t cursor = 0;
+    uint64_t id = 0;
+    while (u64map_next(&sets->by_id, &cursor, &id) != NULL) {
+        touch(sets, id)->on_disk = 0;
+    }
+}
+
 void job_sets_cancel(struct job_sets *sets, struct job_set *set)
 {
     rows_touch(sets->rows, &set->row);

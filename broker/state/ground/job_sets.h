@@ -51,6 +51,8 @@ void job_sets_note_newer(struct job_sets *sets, uint64_t id, bool is_added);
 void job_sets_note_done(struct job_sets *sets, uint64_t id);
 void job_sets_note_cancelled(struct job_sets *sets, uint64_t id);
 
+/* Sets `on_disk` of all sets to 0. */
+void job_sets_forget_records(struct job_sets *sets);
 void job_sets_cancel(struct job_sets *sets, struct job_set *set);
 
 /* The number of its jobs that a queue still has. */

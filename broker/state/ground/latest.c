@@ -119,6 +119,17 @@ void latest_set_letter(struct latest *all, struct latest_key *key, bool exists)
     row_list_set(&all->lettered, &key->row, exists);
 }
 
+void latest_forget_records(struct latest *all)
+{
+    size_t cursor = 0;
+    uint64_t id = 0;
+    struct latest_key *key = NULL;
+    while ((key = u64map_next(&all->by_id, &cursor, &id)) != NULL) {
+        rows_touch(all->rows, &key->row);
+        key->on_disk = 0;
+    }
+}
+
 void latest_remove(struct latest *all, struct latest_key *key)
 {
     assert(key->newer == NULL);

@@ -53,6 +53,8 @@ struct latest_key *latest_get(const struct latest *all, uint64_t id);
 struct latest_key *latest_find(const struct latest *all, struct pair digest);
 void latest_make_obsolete(struct latest *all, struct latest_key *key);
 void latest_set_letter(struct latest *all, struct latest_key *key, bool exists);
+/* Sets `on_disk` of all keys to 0. */
+void latest_forget_records(struct latest *all);
 /* It must have no newer job. */
 void latest_remove(struct latest *all, struct latest_key *key);
 

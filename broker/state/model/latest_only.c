@@ -300,13 +300,7 @@ int latest_only_load(struct machine *m, uint64_t id, struct bytes value)
     return 0;
 }
 
-void latest_only_salvage(struct machine *m, uint64_t mark, bool drops_newer)
+void latest_only_forget_newer(struct machine *m, uint64_t mark)
 {
-    struct latest_key *key = latest_get(&m->latest, mark);
-    if (drops_newer) {
-        body_unref(m->bodies, take_newer(m, key).body);
-    }
-    rows_touch(m->rows, &key->row);
-    key->lost_place = true;
-    review_later(m, key);
+    body_unref(m->bodies, take_newer(m, latest_get(&m->latest, mark)).body);
 }

@@ -59,7 +59,7 @@ void latest_only_review(struct machine *m);
 
 /* After the groups and the job sets. Returns 0 or ERR_CORRUPT. */
 int latest_only_load(struct machine *m, uint64_t id, struct bytes value);
-/* For a salvage, which may have lost the record of the queued job. */
-void latest_only_salvage(struct machine *m, uint64_t mark, bool drops_newer);
+/* For a salvage that has lost the message of this row's newer job. */
+void latest_only_forget_newer(struct machine *m, uint64_t mark);
 
 #endif

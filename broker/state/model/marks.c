@@ -37,6 +37,12 @@ void marks_on_record(void *ctx, const struct lane *lane, uint32_t position,
     latest_only_note_record(m, marks.latest, lane, position, is_added);
 }
 
+void marks_forget_records(struct machine *m)
+{
+    job_sets_forget_records(&m->sets);
+    latest_forget_records(&m->latest);
+}
+
 void marks_drop_job(struct machine *m, struct group *g, const struct body *body,
                     struct job_marks marks, enum group_drop why)
 {

@@ -14,6 +14,8 @@ bool marks_is_obsolete(void *ctx, const struct group_entry *e,
                        enum group_drop *why);
 void marks_on_record(void *ctx, const struct lane *lane, uint32_t position,
                      struct job_marks marks, bool is_added);
+/* For a salvage, before it reports all records again. */
+void marks_forget_records(struct machine *m);
 
 /* Counts and records the end of a job that is not an entry. */
 void marks_drop_job(struct machine *m, struct group *g, const struct body *body,

@@ -161,14 +161,10 @@ static void prune_newer(void *ctx, const struct row *row)
     struct pruning *p = ctx;
     const struct latest_key *key =
         container_of(row, const struct latest_key, row);
-    if (key->newer == NULL) {
-        return;
-    }
-    bool is_lost = is_placeholder(p, key->newer->body);
-    if (is_lost) {
+    if (key->newer != NULL && is_placeholder(p, key->newer->body)) {
         add_group_loss(p->salvage, groups_get(p->m->groups, key->group), 1);
+        latest_only_forget_newer(p->m, row->key);
     }
-    latest_only_salvage(p->m, row->key, is_lost);
 }
 
 /* ---- retained and delayed messages */

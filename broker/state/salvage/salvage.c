@@ -8,6 +8,7 @@
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/marks.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/salvage/internal.h"
 
@@ -321,6 +322,7 @@ static int finish(struct salvage *s, const struct machine_at *at,
     }
     lane_repair_prepare(lanes);
     int rc = store(s, NULL);
+    marks_forget_records(s->machine);
     rc = rc != 0 ? rc : lane_repair_run(&s->lanes, lanes);
     streams_repaired(s->machine);
     rc = rc != 0 ? rc : store(s, &position);

@@ -4,6 +4,7 @@
 
 #include "base/rand.h"
 #include "broker/mqtt/levels.h"
+#include "broker/state/ground/store/lane_repair.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"
@@ -565,6 +566,84 @@ Test(salvage, only_the_reported_ends_of_names_are_lost)
     }
     scratch_remove();
     cr_assert(lost > 0 && repaired > 0 && lost + repaired == 8);
+}
+
+/* ---- job sets and latest_only, which count their records on disk */
+
+#define SET_QUEUE "$share/g/t/+"
+#define SET_SIZE  24u
+
+static void apply_set_step(const char *topic, struct job_set_request request)
+{
+    bool opens = request.action == JOB_SET_OPEN;
+    const struct command c = {
+        .type = COMMAND_STEP,
+        .publish = {.delayed = opens,
+                    .delayed_id = bytes_str(opens ? "set" : ""),
+                    .delay = opens ? 1000000 : 0,
+                    .expiry_s = NEVER,
+                    .step.set = request,
+                    .message = {.topic = bytes_str(topic),
+                                .payload = bytes_str("x"),
+                                .qos = 1}}};
+    cr_assert_eq(fixture_apply(f, 1, &c).reason, 0);
+}
+
+/* The last third of the jobs replace earlier ones. Returns the set's id. */
+static uint64_t store_set(void)
+{
+    (void)fixture_setting(f, "queue_head_max", "4");
+    (void)fixture_setting(f, "shared_group/g/t/+",
+                          "declared=true latest_only=true");
+    apply_set_step("done", (struct job_set_request){.action = JOB_SET_OPEN,
+                                                    .number = SET_SIZE});
+    for (uint32_t i = 0; i < SET_SIZE; i++) {
+        char topic[16];
+        (void)snprintf(topic, sizeof topic, "t/%u", i < 16 ? i : i - 8);
+        apply_set_step(
+            topic, (struct job_set_request){JOB_SET_ADD, i, bytes_str("set")});
+    }
+    lane_repair_prepare(machine_lanes(f->m[1]));
+    size_t cursor = 0;
+    uint64_t id = 0;
+    cr_assert_not_null(u64map_next(&f->m[0]->sets.by_id, &cursor, &id));
+    return id;
+}
+
+static void damage_records(void)
+{
+    for (unsigned n = 0; n < 4; n++) {
+        damage_row(ROW_RECORD);
+    }
+}
+
+Test(salvage, no_set_and_no_topic_waits_for_a_lost_job)
+{
+    const struct command purge = {
+        .type = COMMAND_DRAIN,
+        .drain = {.group = bytes_str(SET_QUEUE), .max = SET_SIZE}};
+    uint64_t losses = 0;
+    scratch_make();
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        rand_seed(&generator, seed);
+        w = (struct world){0};
+        f = fixture_open();
+        f->at.level = JOB_SETS_LEVEL;
+        uint64_t id = store_set();
+        fixture_forget(f);
+        struct salvage *s = run_salvage(damage_records, SIZE_MAX);
+        losses += salvage_report(s)->loss_count;
+        for (unsigned round = 0; round < 2; round++) {
+            cr_assert_not(fixture_apply(f, 1, &purge).ignored);
+            (void)fixture_refill(f);
+        }
+        cr_assert(job_sets_get(&f->m[0]->sets, id)->is_due);
+        cr_assert_eq(f->m[0]->latest.by_id.count, 0);
+        salvage_destroy(s);
+        fixture_close(f);
+    }
+    scratch_remove();
+    cr_assert_gt(losses, 0, "the damage has hit something");
 }
 
 /* ---- the journals of removals */

@@ -160,6 +160,7 @@ static bool count_record(struct rewriting *w, struct lane *lane,
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
     w->lanes->totals.disk_bytes += disk_bytes;
     w->lanes->totals.tag_bytes += tag_bytes;
+    lane_report_marks(lane, position, record.marks, true);
     return true;
 }
 

@@ -22,8 +22,9 @@ void lane_repair_suspect_buffers(struct lane_repair *r, const struct lanes *ls);
 /* Flushes all write buffers and unpins all tails. */
 void lane_repair_prepare(struct lanes *ls);
 /* After lane_repair_prepare() and a checkpoint. Rewrites records and shelves in
- * r->tables; a missing one counts as lost. Afterwards the lanes are good for
- * one more checkpoint, and nothing else. Returns as tables_commit(). */
+ * r->tables; a missing one counts as lost. It reports the marks of each record
+ * that is left as added. Afterwards the lanes are good for one more checkpoint,
+ * and nothing else. Returns as tables_commit(). */
 int lane_repair_run(struct lane_repair *r, struct lanes *ls);
 void lane_repair_close(struct lane_repair *r);
 

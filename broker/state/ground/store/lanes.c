@@ -64,8 +64,8 @@ void lanes_on_marks(struct lanes *ls, lane_marks_fn *fn, void *ctx)
     ls->marks_ctx = ctx;
 }
 
-static void report_marks(const struct lane *lane, uint32_t position,
-                         struct job_marks marks, bool is_added)
+void lane_report_marks(const struct lane *lane, uint32_t position,
+                       struct job_marks marks, bool is_added)
 {
     const struct lanes *ls = lane->lanes;
     if (job_marks_exist(marks) && ls->on_marks != NULL) {
@@ -443,7 +443,7 @@ static void put(struct lane *lane, uint32_t position,
     struct bytes value = buf_bytes(&ls->scratch);
     uint64_t disk_bytes = disk_bytes_of(value.len - tag_bytes);
     store(lane, position, value);
-    report_marks(lane, position, record->marks, true);
+    lane_report_marks(lane, position, record->marks, true);
     lane->count++;
     lane->bytes += message_parts_size(&record->message);
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
@@ -560,7 +560,7 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     row_cache_remove(&ls->cache, ROW_RECORD, lane_key(lane, position), hole);
     lane->front += position == lane->front;
     lane->count--;
-    report_marks(lane, position, receipt->marks, false);
+    lane_report_marks(lane, position, receipt->marks, false);
     lane->timed -= receipt->timed;
     lane->bytes -= receipt->size;
     lane->crc_sum -= receipt->crc;

@@ -52,6 +52,9 @@ struct lane *lanes_insert(struct lanes *ls, uint32_t number,
 void lanes_encode_row(void *ctx, const struct row *row, struct buf *out);
 /* Decodes key 0 of ROW_LANE. Errors set r->failed. */
 void lanes_decode_totals(struct lanes *ls, struct reader *r);
+/* Calls the function of lanes_on_marks(), if the record has a mark. */
+void lane_report_marks(const struct lane *lane, uint32_t position,
+                       struct job_marks marks, bool is_added);
 /* Allocates lane->side. */
 void lane_side_create(struct lane *lane);
 /* Call when the front of a side lane has moved forward, or is new. */
