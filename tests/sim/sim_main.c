@@ -226,6 +226,7 @@ static void totals_print(void)
         {"scenes", t->scenes},
         {"refused payments", t->refused_payments},
         {"follow-ups of job sets", t->sets},
+        {"after a queue was deleted or moved", t->sets_of_two_groups},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         printf("%s%" PRIu64 " %s", i == 0 ? "" : ", ", rows[i].count,

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #define PATIENCE_US (UINT64_C(5000) * SIM_MS)
@@ -24,7 +25,7 @@ static void dial(struct sets_run *run, struct set_consumer *c,
                           run->conn_count + 1, sizeof(struct mq_conn *));
     run->conns[run->conn_count++] = c->conn;
     c->conn->token = run->conn_count;
-    (void)snprintf(id, sizeof id, "consumer-%u", index_of(run, c));
+    (void)snprintf(id, sizeof id, SETS_CONSUMER, index_of(run, c));
     property_put_u32(&properties, PROPERTY_SESSION_EXPIRY,
                      is_persistent ? UINT32_MAX : 0);
     packet_connect_encode(
@@ -41,21 +42,47 @@ static void dial(struct sets_run *run, struct set_consumer *c,
 
 static void subscribe(const struct sets_run *run, struct set_consumer *c)
 {
-    char name[32];
-    (void)snprintf(name, sizeof name, SETS_GROUP,
-                   index_of(run, c) % SETS_QUEUES);
-    const struct packet_filter filter = {.filter = bytes_str(name), .qos = 1};
+    const struct sets_name name =
+        sets_group_name(run, index_of(run, c) % SETS_QUEUES, SETS_CURRENT);
+    const struct packet_filter filter = {.filter = bytes_str(name.text),
+                                         .qos = 1};
     packet_subscribe_encode(&c->conn->up, MQTT_5_0, 1, &filter, 1,
                             (struct bytes){0});
     mq_wake(c->conn);
 }
 
-static void acknowledge(struct sets_run *run, struct set_consumer *c,
-                        uint16_t id, uint64_t job)
+static void note_success(struct sets_run *run, const struct set_consumer *c,
+                         uint64_t job)
 {
     struct set_queue *q = &run->queues[index_of(run, c) % SETS_QUEUES];
     q->is_acknowledged[job % SETS_SIZE_MAX] |= job / SETS_SIZE_MAX == q->opened;
+}
+
+static void acknowledge(struct sets_run *run, struct set_consumer *c,
+                        uint16_t id, uint64_t job)
+{
+    note_success(run, c, job);
     mq_write_ack(c->conn, PACKET_PUBACK, id);
+}
+
+/* The step has the job's packet id, which is acknowledged after its answer. */
+static void complete(struct sets_run *run, struct set_consumer *c,
+                     const struct mq_packet *job)
+{
+    char id[24];
+    struct buf properties = {0};
+    (void)snprintf(id, sizeof id, "%" PRIu64, job->job_id);
+    property_put_pair(&properties, bytes_str("job-ack"), bytes_str(id));
+    const struct packet_publish result = {.qos = 1,
+                                          .id = job->id,
+                                          .retain = true,
+                                          .topic = bytes_str("result"),
+                                          .payload = bytes_str(id)};
+    note_success(run, c, job->message);
+    packet_publish_encode(&c->conn->up, MQTT_5_0, &result,
+                          buf_bytes(&properties));
+    buf_close(&properties);
+    mq_wake(c->conn);
 }
 
 static void answer(struct sets_run *run, struct set_consumer *c,
@@ -67,6 +94,8 @@ static void answer(struct sets_run *run, struct set_consumer *c,
     } else if (choice < 18 && c->late_id == 0) {
         c->late_id = p->id;
         c->late_job = p->message;
+    } else if (choice < 30 && p->job_id != 0) {
+        complete(run, c, p);
     } else {
         acknowledge(run, c, p->id, p->message);
     }
@@ -85,6 +114,8 @@ static void read_packets(struct sets_run *run, struct set_consumer *c,
             subscribe(run, c);
         } else if (p.type == PACKET_SUBACK) {
             c->subscribed = p.reason < REASON_UNSPECIFIED;
+        } else if (p.type == PACKET_PUBACK) {
+            mq_write_ack(c->conn, PACKET_PUBACK, p.id);
         } else if (p.type == PACKET_PUBLISH) {
             answer(run, c, &p, calm ? UINT64_MAX : rand_below(random, 100));
         }

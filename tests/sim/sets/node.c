@@ -41,14 +41,19 @@ static void declare(struct mq_node *n, unsigned queue)
         "max_age_s=3",
         "max_age_s=3 on_max_age=dead_letter retry_min_s=2",
         "max_messages=20 overflow=drop_oldest retry_min_s=2",
+        "max_messages=20 overflow=drop_newest",
+        "keep_dead_letters=false",
         "rate_messages=30",
     };
+    const struct sets_name group =
+        sets_group_name(sets_run_of(n), queue, SETS_CURRENT);
     char name[64];
     char policy[256];
-    (void)snprintf(name, sizeof name, SHARE_SETTING "/" SETS_GROUP, queue);
+    (void)snprintf(name, sizeof name, SHARE_SETTING "/%s", group.text);
     (void)snprintf(policy, sizeof policy,
                    "declared=true on_reject=retry ack_timeout_s=1 prefetch=2 "
-                   "max_deliveries=2 history=true latest_only=%s %s",
+                   "max_deliveries=2 history=true job_properties=true "
+                   "latest_only=%s %s",
                    queue == 0 ? "true" : "false",
                    policies[drawn(queue, sizeof policies / sizeof *policies)]);
     submit_setting(n, "queue_head_max", heads[drawn(SETS_QUEUES, 3)]);
@@ -57,11 +62,7 @@ static void declare(struct mq_node *n, unsigned queue)
 
 /* ---- the producer */
 
-struct set_name {
-    char text[32];
-};
-
-static struct bytes name_of(struct set_name *out, unsigned queue, uint32_t set)
+static struct bytes name_of(struct sets_name *out, unsigned queue, uint32_t set)
 {
     (void)snprintf(out->text, sizeof out->text, "s%u-%u", queue, set);
     return bytes_str(out->text);
@@ -90,7 +91,7 @@ static void open_set(struct mq_node *n, unsigned queue, uint32_t set)
 {
     uint64_t number = (uint64_t)set * SETS_QUEUES + queue;
     uint8_t payload[sizeof number];
-    struct set_name name;
+    struct sets_name name;
     struct command c = timeout_of(name_of(&name, queue, set));
     (void)bytes_put_u64(payload, number);
     c.publish.message.payload = bytes_of(payload, sizeof payload);
@@ -109,7 +110,7 @@ static void add_job(struct mq_node *n, unsigned queue, uint32_t set,
     uint64_t job = (uint64_t)set * SETS_SIZE_MAX + index;
     uint8_t payload[2 * LANE_SHARE_MIN] = {0};
     char topic[32];
-    struct set_name name;
+    struct sets_name name;
     (void)bytes_put_u64(payload, job);
     (void)snprintf(topic, sizeof topic, "q%u/%u", queue, sets_topic_of(job));
     struct command c = {
@@ -129,7 +130,6 @@ static void produce(struct sets_run *run, struct mq_node *n, unsigned queue,
                     struct rand *random, bool calm)
 {
     const struct set_queue *q = &run->queues[queue];
-    const struct group *g = sets_group(run, queue);
     if (q->is_open && q->added < q->size) {
         uint64_t from = saturating_sub(q->added, rand_below(random, 3));
         uint64_t to = min_u64(q->added + 1 + rand_below(random, 50), q->size);
@@ -138,34 +138,87 @@ static void produce(struct sets_run *run, struct mq_node *n, unsigned queue,
         }
     } else if (calm) {
         return;
-    } else if (!q->is_open &&
-               (group_unfinished(g) == 0 || rand_below(random, 100) == 0)) {
+    } else if (!q->is_open && (sets_jobs_left(run, queue) == 0 ||
+                               rand_below(random, 100) == 0)) {
         open_set(n, queue, q->opened + 1);
     } else if (q->opened > 0 && rand_below(random, 10) == 0) {
         open_set(n, queue, q->opened);
     }
 }
 
+/* ---- the operator */
+
+static void end_previous_group(const struct sets_run *run, struct mq_node *n,
+                               unsigned queue)
+{
+    const struct group *g = sets_group(run, queue, SETS_PREVIOUS);
+    if (g == NULL || g->life.handover.active) {
+        return;
+    }
+    for (unsigned i = queue; g->member_count > 0 && i < SETS_CONSUMERS;
+         i += SETS_QUEUES) {
+        char id[32];
+        (void)snprintf(id, sizeof id, SETS_CONSUMER, i);
+        mq_submit(n, &(struct command){.type = COMMAND_KICK,
+                                       .kick = {bytes_str(id), true}});
+    }
+    const struct sets_name from = sets_group_name(run, queue, SETS_PREVIOUS);
+    const struct sets_name to = sets_group_name(run, queue, SETS_CURRENT);
+    bool moves = run->queues[queue].moves_jobs;
+    mq_submit(n, &(struct command){
+                     .type = COMMAND_END_GROUP,
+                     .end_group = {.group = bytes_str(from.text),
+                                   .successor = bytes_str(moves ? to.text : ""),
+                                   .discards = !moves,
+                                   .undeclares = true}});
+}
+
+/* Only in some runs, because the counts of two groups prove less. */
+static void replace_group(struct sets_run *run, unsigned queue)
+{
+    struct set_queue *q = &run->queues[queue];
+    uint64_t kind = drawn(SETS_QUEUES + 1 + queue, 4);
+    if (kind < 2 && sets_group(run, queue, SETS_PREVIOUS) == NULL) {
+        q->generation++;
+        q->moves_jobs = kind == 0;
+        q->has_two_groups = true;
+    }
+}
+
+/* In memory or on disk. Many of the recent ids are of no waiting job. */
+static void delete_job(const struct sets_run *run, struct mq_node *n,
+                       struct bytes group, struct rand *random)
+{
+    uint64_t id =
+        saturating_sub(run->reference->last_id, rand_below(random, 100));
+    mq_submit(n, &(struct command){.type = COMMAND_JOBS,
+                                   .jobs = {group, COMMAND_JOBS_DELETE, id}});
+}
+
 static void operate(struct sets_run *run, struct mq_node *n, unsigned queue,
                     struct rand *random)
 {
     const struct set_queue *q = &run->queues[queue];
-    char group[32];
-    struct set_name name;
-    (void)snprintf(group, sizeof group, SETS_GROUP, queue);
+    const struct sets_name current = sets_group_name(run, queue, SETS_CURRENT);
+    const struct bytes group = bytes_str(current.text);
+    struct sets_name name;
     uint64_t choice = rand_below(random, 200);
     if (choice < 2) {
         const struct command c = timeout_of(name_of(&name, queue, q->opened));
         mq_submit(n, &c);
     } else if (choice == 2) {
-        mq_submit(n, &(struct command){.type = COMMAND_DRAIN,
-                                       .drain = {.group = bytes_str(group),
-                                                 .max = MACHINE_SLICE_MAX}});
-    } else if (choice < (q->is_open ? 4 : 20)) {
-        mq_submit(n, &(struct command){.type = COMMAND_LETTERS,
-                                       .letters = {.name = bytes_str(group),
-                                                   .replay = true,
-                                                   .all = true}});
+        mq_submit(n, &(struct command){
+                         .type = COMMAND_DRAIN,
+                         .drain = {.group = group, .max = MACHINE_SLICE_MAX}});
+    } else if (choice < 7) {
+        replace_group(run, queue);
+    } else if (choice < 15) {
+        delete_job(run, n, group, random);
+    } else if (choice < (q->is_open ? 16 : 32)) {
+        mq_submit(n,
+                  &(struct command){
+                      .type = COMMAND_LETTERS,
+                      .letters = {.name = group, .replay = true, .all = true}});
     }
 }
 
@@ -174,7 +227,7 @@ static void node_step(void *m, struct rand *random, bool calm)
     struct mq_node *n = m;
     struct sets_run *run = sets_run_of(n);
     unsigned queue = (unsigned)rand_below(random, SETS_QUEUES);
-    const struct group *g = sets_group(run, queue);
+    const struct group *g = sets_group(run, queue, SETS_CURRENT);
     bool is_declared = g != NULL && g->policy.declared;
     if (is_declared) {
         set_consumers_step(run, n, random, calm);
@@ -186,6 +239,7 @@ static void node_step(void *m, struct rand *random, bool calm)
     if (rand_below(random, 8) == 0 && !is_declared) {
         declare(n, queue);
     } else if (rand_below(random, 8) == 0 && is_declared) {
+        end_previous_group(run, n, queue);
         produce(run, n, queue, random, calm);
         if (!calm) {
             operate(run, n, queue, random);
@@ -206,9 +260,7 @@ static bool node_rests(const void *m)
     bool rests = run->reference->sets.by_id.count == 0 &&
                  lanes_totals(run->reference->lanes)->queued == 0;
     for (unsigned i = 0; i < SETS_QUEUES; i++) {
-        const struct group *g = sets_group(run, i);
-        rests = rests && !run->queues[i].is_open &&
-                (g == NULL || group_unfinished(g) + g->newer_count == 0);
+        rests = rests && !run->queues[i].is_open && sets_jobs_left(run, i) == 0;
     }
     return rests;
 }

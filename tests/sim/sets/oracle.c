@@ -11,11 +11,31 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct group *sets_group(const struct sets_run *run, unsigned queue)
+struct sets_name sets_group_name(const struct sets_run *run, unsigned queue,
+                                 enum sets_which which)
 {
-    char name[32];
-    (void)snprintf(name, sizeof name, SETS_GROUP, queue);
-    return groups_named(run->reference->groups, bytes_str(name));
+    struct sets_name name;
+    (void)snprintf(name.text, sizeof name.text, "$queue/q%u/%c", queue,
+                   "#+"[(run->queues[queue].generation + which) % 2]);
+    return name;
+}
+
+struct group *sets_group(const struct sets_run *run, unsigned queue,
+                         enum sets_which which)
+{
+    const struct sets_name name = sets_group_name(run, queue, which);
+    return groups_named(run->reference->groups, bytes_str(name.text));
+}
+
+static uint64_t jobs_in(const struct group *g)
+{
+    return g != NULL ? group_unfinished(g) + g->newer_count : 0;
+}
+
+uint64_t sets_jobs_left(const struct sets_run *run, unsigned queue)
+{
+    return jobs_in(sets_group(run, queue, SETS_CURRENT)) +
+           jobs_in(sets_group(run, queue, SETS_PREVIOUS));
 }
 
 unsigned sets_topic_of(uint64_t job)
@@ -62,9 +82,11 @@ static uint64_t losses_since(const struct set_queue *q, const struct group *g)
     return count;
 }
 
-static bool has_right_counts(const struct set_queue *q, const struct group *g,
+static bool has_right_counts(const struct sets_run *run, unsigned queue,
                              const struct job_set_counts *c)
 {
+    const struct set_queue *q = &run->queues[queue];
+    const struct group *g = sets_group(run, queue, SETS_CURRENT);
     uint64_t acknowledged = 0;
     for (size_t i = 0; i < SETS_SIZE_MAX; i++) {
         acknowledged += q->is_acknowledged[i];
@@ -78,11 +100,15 @@ static bool has_right_counts(const struct set_queue *q, const struct group *g,
     if (q->has_strangers || (q->is_purged && c->state != JOB_SET_FINISHED)) {
         return true;
     }
+    /* A group's counts end with it. A job that left its set would be seen. */
+    if (q->has_two_groups) {
+        return c->state != JOB_SET_FINISHED || sets_jobs_left(run, queue) == 0;
+    }
     uint64_t cancelled = 0;
     for (unsigned why = GROUP_LOSSES; why < GROUP_DROPS; why++) {
         cancelled += g->counts.dropped[why] - q->before.dropped[why];
     }
-    uint64_t left = group_unfinished(g) + g->newer_count + q->size - q->added;
+    uint64_t left = jobs_in(g) + q->size - q->added;
     uint64_t failed =
         losses_since(q, g) + g->counts.dead_letters - q->before.dead_letters;
     /* A job that expires on the way to its consumer is not in these counts. */
@@ -105,8 +131,9 @@ static bool has_right_counts(const struct set_queue *q, const struct group *g,
 static void check_newest_have_run(const struct set_queue *q,
                                   const struct group *g)
 {
-    if (!g->policy.latest_only || g->policy.max_age_s > 0 || q->has_strangers ||
-        sets_has_expiry(q->opened) || losses_since(q, g) > 0) {
+    if (q->has_strangers || q->has_two_groups || !g->policy.latest_only ||
+        g->policy.max_age_s > 0 || sets_has_expiry(q->opened) ||
+        losses_since(q, g) > 0) {
         return;
     }
     for (unsigned topic = 0; topic < SETS_TOPICS; topic++) {
@@ -144,7 +171,6 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
     uint64_t number = number_in(message_payload(msg));
     unsigned queue = (unsigned)(number % SETS_QUEUES);
     struct set_queue *q = &run->queues[queue];
-    const struct group *g = sets_group(run, queue);
     const struct job_set_counts c = counts_of(msg);
     sim_trace(sim_current,
               "queue %u, set %u: %s, %u done, %u failed, %u cancelled of %u",
@@ -152,13 +178,14 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
               c.cancelled, c.size);
     if (!q->is_open || number / SETS_QUEUES != q->opened) {
         sim_fail("T1: a second follow-up at %" PRIu64, index);
-    } else if (!has_right_counts(q, g, &c)) {
+    } else if (!has_right_counts(run, queue, &c)) {
         sim_fail("T2: the follow-up at %" PRIu64 " has wrong counts", index);
     } else if (c.state == JOB_SET_FINISHED) {
-        check_newest_have_run(q, g);
+        check_newest_have_run(q, sets_group(run, queue, SETS_CURRENT));
     }
     q->is_open = false;
     sim_totals.sets++;
+    sim_totals.sets_of_two_groups += q->has_two_groups;
     return false;
 }
 
@@ -167,9 +194,11 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
 static void note_open(struct sets_run *run, const struct command_publish *p)
 {
     uint64_t number = number_in(p->message.payload);
-    struct set_queue *q = &run->queues[number % SETS_QUEUES];
-    const struct group *g = sets_group(run, (unsigned)(number % SETS_QUEUES));
-    const struct lane *letters = group_letters(run->reference->lanes, g);
+    unsigned queue = (unsigned)(number % SETS_QUEUES);
+    struct set_queue *q = &run->queues[queue];
+    const struct group *g = sets_group(run, queue, SETS_CURRENT);
+    const struct lane *letters =
+        g != NULL ? group_letters(run->reference->lanes, g) : NULL;
     if (q->is_open || number / SETS_QUEUES != q->opened + 1) {
         sim_fail("T1: set %" PRIu64 " is opened twice", number);
     }
@@ -178,9 +207,10 @@ static void note_open(struct sets_run *run, const struct command_publish *p)
     q->size = p->step.set.number;
     q->added = 0;
     q->is_cancelled = q->is_purged = false;
-    q->has_strangers = group_unfinished(g) + g->newer_count > 0 ||
+    q->has_two_groups = g == NULL;
+    q->has_strangers = sets_jobs_left(run, queue) > 0 ||
                        (letters != NULL && letters->request_count > 0);
-    q->before = g->counts;
+    q->before = g != NULL ? g->counts : (struct group_counts){0};
     memset(q->is_acknowledged, 0, sizeof q->is_acknowledged);
 }
 
@@ -203,7 +233,7 @@ static void note_job(struct sets_run *run, const struct command_publish *p)
         sim_fail("T3: job %" PRIu64 " is accepted out of turn", job);
     }
     q->added++;
-    q->newest[sets_topic_of(job)] = job;
+    q->newest[sets_topic_of(job)] = q->last_job = job;
 }
 
 static void note_cancel(struct sets_run *run, const struct command_publish *p,
@@ -215,7 +245,8 @@ static void note_cancel(struct sets_run *run, const struct command_publish *p,
     if (!q->is_cancelled &&
         job_sets_get(&run->reference->sets, id)->is_cancelled) {
         q->is_cancelled = true;
-        q->delivered_at_cancel = sets_group(run, queue)->counts.delivered;
+        const struct group *g = sets_group(run, queue, SETS_CURRENT);
+        q->delivered_at_cancel = g != NULL ? g->counts.delivered : 0;
     }
 }
 
@@ -235,7 +266,7 @@ static void note_command(struct sets_run *run, const struct command *c,
         note_open(run, &c->publish);
     } else if (c->publish.step.set.action == JOB_SET_ADD) {
         note_job(run, &c->publish);
-    } else {
+    } else if (c->publish.delayed) {
         note_cancel(run, &c->publish, result->id);
     }
 }
@@ -251,13 +282,13 @@ static void check_running(struct set_queue *q, const struct group *g)
                 container_of(held, const struct group_entry, link);
             uint64_t job = number_in(message_payload(e->body->message));
             unsigned topic = sets_topic_of(job);
-            if (g->policy.latest_only &&
-                (is_running[topic] || job < q->started[topic])) {
+            bool is_late = job < q->started[topic] && job > q->inherits_upto;
+            if (g->policy.latest_only && (is_running[topic] || is_late)) {
                 sim_fail("T5: job %" PRIu64 " runs beside or after %" PRIu64,
                          job, q->started[topic]);
             }
             is_running[topic] = true;
-            q->started[topic] = job;
+            q->started[topic] = max_u64(q->started[topic], job);
         }
     }
 }
@@ -266,12 +297,16 @@ static void check_queues(struct sets_run *run)
 {
     for (unsigned i = 0; i < SETS_QUEUES; i++) {
         struct set_queue *q = &run->queues[i];
-        const struct group *g = sets_group(run, i);
+        const struct group *g = sets_group(run, i, SETS_CURRENT);
+        if (sets_group(run, i, SETS_PREVIOUS) != NULL) {
+            q->has_two_groups = true;
+            q->inherits_upto = q->last_job;
+        }
         if (g == NULL) {
             continue;
         }
         check_running(q, g);
-        if (q->is_cancelled && !q->has_strangers &&
+        if (q->is_cancelled && !q->has_strangers && !q->has_two_groups &&
             g->counts.delivered != q->delivered_at_cancel) {
             sim_fail("T4: a job of queue %u starts after its cancellation", i);
         }

@@ -2,7 +2,7 @@
  * the simulator's random faults. See tests/sim/README.md for the invariants.
  *
  *   node.c       a node as a struct sim_machine; it produces and operates
- *   consumers.c  MQTT 5.0 clients that acknowledge, reject and dawdle
+ *   consumers.c  MQTT 5.0 clients that acknowledge, complete, reject and dawdle
  *   oracle.c     the reference machine, and the invariants
  *
  * One thread. */
@@ -13,8 +13,8 @@
 #include "broker/state/stalls/observer.h"
 #include "tests/sim/default_node.h"
 
-#define SETS_GROUP     "$queue/q%u/#"
 #define SETS_FOLLOW_UP "done"
+#define SETS_CONSUMER  "consumer-%u"
 enum {
     SETS_QUEUES = 3,
     SETS_CONSUMERS = 2 * SETS_QUEUES,
@@ -25,11 +25,19 @@ enum {
 /* A job's payload begins with its number: that of its set, times SETS_SIZE_MAX,
  * plus its index. A follow-up has the numbers of its queue and its set. */
 struct set_queue {
+    /* An operator replaces its group with one of another name, and then
+     * deletes the previous one, or moves its jobs. */
+    unsigned generation;
+    bool moves_jobs;
+    uint64_t last_job;      /* that was accepted */
+    uint64_t inherits_upto; /* so old a job may be of an earlier group */
+
     uint32_t opened; /* the number of its latest set, from 1 */
     bool is_open;    /* that set has had no follow-up */
     uint32_t size, added;
     bool is_cancelled, is_purged;
-    bool has_strangers; /* other jobs have been in the queue since it opened */
+    bool has_strangers;  /* other jobs have been in the queue since it opened */
+    bool has_two_groups; /* at some time since then */
     struct group_counts before;   /* when it opened */
     uint64_t delivered_at_cancel; /* the group's count */
     bool is_acknowledged[SETS_SIZE_MAX];
@@ -62,8 +70,17 @@ struct sets_run {
 
 /* Creates it at the first call. */
 struct sets_run *sets_run_of(const struct mq_node *n);
-/* The reference's group; NULL before it is declared. */
-struct group *sets_group(const struct sets_run *run, unsigned queue);
+struct sets_name {
+    char text[32];
+};
+enum sets_which { SETS_CURRENT, SETS_PREVIOUS };
+struct sets_name sets_group_name(const struct sets_run *run, unsigned queue,
+                                 enum sets_which which);
+/* The reference's group; NULL if there is none. */
+struct group *sets_group(const struct sets_run *run, unsigned queue,
+                         enum sets_which which);
+/* The number of unfinished jobs in both groups. */
+uint64_t sets_jobs_left(const struct sets_run *run, unsigned queue);
 unsigned sets_topic_of(uint64_t job);
 static inline bool sets_has_expiry(uint32_t set)
 {
