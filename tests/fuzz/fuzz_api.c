@@ -76,6 +76,7 @@ static void check_message(const json_t *body)
         assert(said->qos <= 2 && said->payload.len <= limits.message_size_max);
         assert(step_is_empty(&m.step.request) ||
                (said->qos > 0 && m.step.request.job == 0));
+        assert(m.step.request.set.number <= JOB_SET_SIZE_MAX);
     }
     api_message_close(&m);
 }

@@ -36,6 +36,8 @@ static void check_step(struct bytes raw)
         assert(bytes_equal(again.key, step.key));
         assert(bytes_equal(job_result_topic_of(buf_bytes(&out)), step.result));
         assert(again.job == 0 && again.cancel.len == 0);
+        assert(step.set.number <= JOB_SET_SIZE_MAX &&
+               again.set.action == JOB_SET_NONE);
     }
     buf_clear(&out);
     assert(!step_put_relayed(&out, raw) ||
