@@ -314,6 +314,29 @@ class GuideTest(LibraryCase):
         self.wait_for_group("reports", dead_letters_stored=1, unfinished=0)
 
 
+@tier.deep_only
+class MemoryTest(LibraryCase):
+    def check_pending_calls(self, library, bytes_per_call):
+        def peak_bytes():
+            status = pathlib.Path(f"/proc/{client.process.pid}/status").read_text()
+            return 1024 * int(re.search(r"VmHWM:\s*(\d+)", status)[1])
+
+        self.library, count = library, 45_000
+        client = self.connect()
+        before = peak_bytes()
+        client.send("results", [f"results/{self.topic}/{n}" for n in range(count)], wait="1h")
+        wait_until(lambda: self.node.api(
+            f"/api/v5/subscriptions?topic=results/{self.topic}/{count - 1}")[1]["data"],
+            "the last call waits")
+        self.assertLess((peak_bytes() - before) / count, bytes_per_call)
+
+    def test_pending_calls_of_node(self):
+        self.check_pending_calls(NODE, 3500)
+
+    def test_pending_calls_of_python(self):
+        self.check_pending_calls(ASYNCIO, 3000)
+
+
 class NodeTest(Results, LibraryCase):
     library = NODE
 

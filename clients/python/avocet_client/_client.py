@@ -190,7 +190,9 @@ def _awaitable(call: Callable[Concatenate[Core, P], Operation[T]]
                ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
     async def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
         core = self._open(again=call.__name__ == "connect")
-        return await core.arun(call(core, *args, **kwargs))
+        operation = call(core, *args, **kwargs)
+        del args, kwargs  # very many calls can wait
+        return await core.arun(operation)
     functools.update_wrapper(method, call)
     return method
 
