@@ -471,6 +471,23 @@ class DashboardTest(unittest.TestCase):
         self.addCleanup(member.ack, mqtt.PUBACK, member.message(ack=False).id)
         self.wait("[aria-label='Jobs in flight'] td", error)
 
+    def test_a_set_shows_its_progress_and_its_job_is_found(self):
+        group, name = "/api/v5/shared_groups/%24queue%2Fprices", "/api/v5/mqtt/delayed/names/change"
+        self.node.api(group, "PUT", {"declared": True})
+        self.addCleanup(self.node.api, group, "DELETE")
+        self.addCleanup(self.node.api, group + "/drain", "POST", {})
+        self.node.api(name, "PUT", {"topic": "prices", "payload": "x", "delay_s": 600,
+                                    "job_set_size": 2})
+        self.addCleanup(self.node.api, name, "DELETE")
+        self.node.api("/api/v5/publish", "POST", {"topic": "prices", "payload": "x",
+                                                  "dedup_id": "milk"})
+        self.go("delayed")
+        self.wait("td", "0 of 2 jobs")
+        self.go("groups/%24queue%2Fprices")
+        self.click("button", "Find a job")
+        self.wait("dialog input").send_keys("milk", Keys.ENTER)
+        self.wait("dialog [role=status]", "Waiting")
+
     def test_a_group_says_that_members_are_omitted(self):
         """The field is added to the answer, to spare the browser 16 MiB of members."""
         member = mqtt.Client(self.node.mqtt, "listed", version=5)
