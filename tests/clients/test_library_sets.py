@@ -2,9 +2,7 @@
 
 A program gets a URL and a topic. It runs three sets, and prints one line for each result.
 """
-import pathlib
 import re
-import tempfile
 import unittest
 
 import system_modules  # noqa: F401
@@ -42,19 +40,18 @@ class GuideTest(LibraryCase):
     def test_the_example(self):
         guide = (libraries.ROOT / "docs/guides/job-sets.md").read_text()
         blocks = dict(re.findall(r"```(\w+)\n(.*?)```", guide, re.S))
-        for line in blocks["sh"].splitlines():
+        example = libraries.ROOT / "deploy/examples/price_change.py"
+        self.assertIn(blocks["python"], example.read_text())
+        self.assertLessEqual(len(example.read_text().splitlines()), 40)
+        for line in blocks["sh"].splitlines()[:-1]:
             ctl(self.node, *line.replace("'", "").split()[1:])
-        program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "guide.py")
-        program.write_text("\n".join([
-            "import queue, sys",
-            "from avocet_client import Client, JobSet",
-            f"avocet, lines = Client({libraries.urls(self.node)}), queue.SimpleQueue()",
-            "show_price, print = lambda *label: None, lines.put",
-            blocks["python"],
-            "sys.stdout.writelines(sorted(lines.get(timeout=60) + '\\n' for _ in range(2)))",
-            "avocet.close()"]))
-        with libraries.start(program) as process:
-            self.assertEqual(process.stdout.read(), blocks["text"])
+        for expected in blocks["text"], "":  # A second run repeats nothing.
+            with libraries.start(example, *libraries.urls(self.node)) as run:
+                try:
+                    self.assertEqual(run.communicate(timeout=PATIENCE_S)[0], expected)
+                finally:
+                    run.kill()
+            self.assertEqual(run.returncode, 0)
 
 
 class NodeTest(Sets, LibraryCase):

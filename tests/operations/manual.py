@@ -62,7 +62,7 @@ class Quickstart:
         with contextlib.ExitStack() as stack:
             self.directory = pathlib.Path(
                 stack.enter_context(tempfile.TemporaryDirectory(prefix="avocet-manual-")))
-            for name in ("deploy", "plugins"):
+            for name in ("clients", "deploy", "plugins"):
                 os.symlink(ROOT / name, self.directory / name)
             self.home = self.directory / "build/quickstart"
             self.env = dict(os.environ,
