@@ -28,6 +28,7 @@ import ended_names
 import failover
 import history_cost
 import java_race
+import job_set
 import loads
 import mosquitto
 import node_worker
@@ -429,13 +430,18 @@ def java_library_race(options):
                "%.0f %%" % median["others_percent"]]
 
 
+def bulk_row(title, both):
+    return [title, *(rounded(one["jobs_per_s"]) for one in both),
+            *(f"{duration(one['library'])}; {duration(one['servers'])}" for one in both)]
+
+
 def bulk_calls(options):
     yield ["Library" + on_other_machine(), "Jobs/s", "BullMQ: jobs/s", "CPU: library; servers",
            "BullMQ: library; Redis"]
+    jobs = scaled(100_000, options)
     for language in race.DRIVERS:
-        both = bulk.measure(language, round(100_000 * options.scale), options.rounds)
-        yield [language, *(rounded(one["jobs_per_s"]) for one in both),
-               *(f"{duration(one['library'])}; {duration(one['servers'])}" for one in both)]
+        yield bulk_row(language, bulk.measure(language, jobs, options.rounds))
+    yield bulk_row("Node.js, a job set or flow", job_set.measure(jobs, options.rounds))
 
 
 def worker_library(options):

@@ -46,7 +46,7 @@ def run(system, jobs):
         wait_for_follow_ups(worker, 2)
         seconds = time.monotonic() - began
         library, server = (1e6 * (now - then) / jobs for now, then in zip(cpu_s(), before))
-        return {"seconds": seconds, "library": library, "servers": server}
+        return {"jobs_per_s": jobs / seconds, "library": library, "servers": server}
 
 
 def measure(jobs, rounds):
