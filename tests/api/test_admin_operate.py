@@ -413,14 +413,14 @@ class OperateTest(unittest.TestCase):
 
 
 class BusyTest(unittest.TestCase):
-    def test_a_policy_that_cannot_be_read_is_not_replaced(self):
+    def test_a_policy_that_cannot_be_changed_is_not_replaced(self):
         node = WebServer(lambda request: (
-            503 if request.method == "GET" else 200, {"message": "busy"}))
+            503 if request.method == "PATCH" else 200, {"message": "busy"}))
         self.addCleanup(node.stop)
         node.host, node.http = "127.0.0.1", node.port
         self.assertIn("busy", control(node, "groups", "set", "$share/g/t",
                                       "strategy=sticky", code=1))
-        self.assertEqual([r.method for r in node.seen], ["GET"])
+        self.assertEqual({r.method for r in node.seen}, {"PATCH"})
 
 
 class IncompleteTest(unittest.TestCase):

@@ -36,7 +36,7 @@ class WebServer:
                 self.end_headers()
                 self.wfile.write(body)
 
-            do_GET = do_POST = do_PUT = handle_any
+            do_GET = do_POST = do_PUT = do_PATCH = handle_any
 
             def log_message(self, *args):
                 pass
