@@ -6,7 +6,7 @@ import system_modules  # noqa: F401
 from manual import ROOT
 
 EFFECTS = {"--rejoin": "aside", "--recover": "one-node cluster", "--skip": "lose",
-           "--force": "overwrite|replace|older version|a second time-out",
+           "--force": "overwrite|replace|older version|a second time-out|which deletes",
            "--discard": "delete", "--prune": "remove"}
 STRING = r'"((?:[^"\\\n]|\\.)*)"'
 

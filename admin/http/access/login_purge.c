@@ -226,7 +226,8 @@ static void list_what_is_kept(struct request *q, const struct login_purge *p)
         request_warn(q,
                      "a new user \"%s\" would get the rules, sessions, "
                      "time-outs and tenant of this name; to prevent that, run "
-                     "avocetctl logins remove --force",
+                     "avocetctl logins remove --force, which deletes its "
+                     "rules and sessions",
                      BYTES_TEXT(p->user));
     }
 }
@@ -285,7 +286,8 @@ static void warn_of_rest(struct request *q, struct job *j)
         request_warn(q,
                      "the new user takes over the stored sessions of the name "
                      "\"%s\": %llu; if they are an earlier user's, run "
-                     "avocetctl logins remove --force, and add the user again",
+                     "avocetctl logins remove --force, which deletes them, and "
+                     "add the user again",
                      BYTES_TEXT(p->user), (unsigned long long)p->sessions);
     }
     void (*then)(struct request * q) = p->then;
