@@ -417,7 +417,9 @@ int groups_delete_job(const struct control *c)
 
 /* ---- dead letters */
 
-#define LETTERS_BATCH 100u /* ids in one request */
+/* Ids in one request. The audit log shows no more, and the list keeps room for
+ * the requests of other callers. */
+#define LETTERS_BATCH 240u
 
 /* The caller frees the result. */
 static char *letters_path(const char *subscription, const char *suffix)

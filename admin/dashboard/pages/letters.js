@@ -16,7 +16,7 @@ const GROUPLESS = new Map([
   ["$misaddressed", {path: "/mqtt/misaddressed", title: () => t("letters.misaddressed")}],
 ]);
 const PAGE_SIZE = 20;
-const BATCH = 100;  // ids in one request
+const BATCH = 240;  // ids in one request; the audit log shows no more
 const PINNED_MAX = 1000;  // letters that "all" names by id, so that later ones are left alone
 const REASONS = [
   "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer", "no_subscriber", "max_age", "misaddressed",

@@ -26,6 +26,8 @@
 #define ROUND_LANES   1024u
 #define ROUND_LOOKS   8192u
 #define SHELVE_QUEUES 1000u
+/* Requests for single letters of one list; the other lanes keep their share. */
+#define ROUND_LETTERS (ROUND_LANES / 4)
 /* A lane is looked at for expired records at most and at least this often. */
 #define TRIM_MIN_MS 1000u
 #define TRIM_MAX_MS 60000u
@@ -119,6 +121,38 @@ static void plan_request(const struct lane *lane, struct lane_range *range)
         range->span = (uint32_t)min_u64(range->span, lane->back - range->from);
         range->span = request->id != 0 ? range->span : 0;
     }
+}
+
+/* Can the request at `index` be in one round with all those before it? */
+static bool joins_round(const struct lane *lane, uint32_t index)
+{
+    const struct lane_request *request = &lane->requests[index];
+    for (uint32_t i = 0; i < index; i++) {
+        if (lane->requests[i].from == request->from) {
+            return false;
+        }
+    }
+    return request->span == 1 && request->replay == lane->requests[0].replay &&
+           request->from - lane->front < lane_span(lane);
+}
+
+/* Each id of a COMMAND_LETTERS is a request, and gets a run of its own. Adds at
+ * most `max` ranges after that of the oldest request, and returns how many. */
+static uint32_t plan_more_letters(const struct lane *lane,
+                                  struct lane_range range, uint32_t max,
+                                  struct lane_read *read)
+{
+    uint64_t end =
+        min_u64(lane->request_count, min_u64(ROUND_LETTERS, max + 1));
+    uint32_t next = 1;
+    if (range.purpose != REFILL_REQUEST || !joins_round(lane, 0)) {
+        return 0;
+    }
+    for (; next < end && joins_round(lane, next); next++) {
+        range.from = lane->requests[next].from;
+        lane_read_add(read, &range);
+    }
+    return next - 1;
 }
 
 /* No consumer paces the move from a main lane to key lanes, so it yields to
@@ -317,6 +351,9 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
         records += range.span;
         read = read != NULL ? read : lane_read_begin(m->lanes);
         lane_read_add(read, &range);
+        uint64_t room =
+            min_u64(ROUND_RECORDS - records, ROUND_LANES - read->count);
+        records += plan_more_letters(lane, range, (uint32_t)room, read);
     }
     /* An empty read brings the caller back, for the other lanes or a sweep. */
     if (read == NULL && (looks > ROUND_LOOKS || side_lanes_can_sweep(m))) {
@@ -619,11 +656,12 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
         return read->status;
     }
     struct building b = {.m = m, .judge = judge};
+    const struct lane *cut = NULL; /* its later requests must wait too */
     int rc = 0;
     for (size_t i = 0; i < read->count && rc == 0; i++) {
         const struct lane_range *range = &read->ranges[i];
         struct lane *lane = lanes_get(m->lanes, range->lane);
-        if (range->purpose == REFILL_COPY ||
+        if (range->purpose == REFILL_COPY || lane == cut ||
             (lane->kind == LANE_ORPHAN && range->from != lane->front)) {
             continue;
         }
@@ -634,6 +672,9 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
         begin_run(&b, m, lane, range, now_ms);
         rc = lane_read_walk(read, range, add_record, &b, &b.run.span);
         complete_run(&b, b.run.span > 0 || range->span == 0);
+        if (range->purpose == REFILL_REQUEST && b.run.span < range->span) {
+            cut = lane;
+        }
         stream_copy_mark(m, read, range, b.run.count, &b.copies);
         end_run(&b, lane, now_ms);
     }

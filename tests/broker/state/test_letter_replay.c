@@ -66,6 +66,59 @@ Test(letter_replay, a_replay_of_several_rounds_leaves_later_letters_alone)
     cr_assert_eq(jobs[0].deliveries, 2);
 }
 
+/* Requests the letters of the jobs from `from` on, in steps of `step`. */
+static struct machine_result request_each(bool replays, int from, int step,
+                                          int count)
+{
+    struct buf ids = {0};
+    for (int i = 0; i < count; i++) {
+        buf_add_u64(&ids, jobs[from + (i * step)].letter_id);
+    }
+    const struct command c = {
+        .type = COMMAND_LETTERS,
+        .letters = {bytes_str(GROUP), replays, false, buf_bytes(&ids)}};
+    note_effects();
+    struct machine_result result = fixture_apply(f, 1, &c);
+    buf_close(&ids);
+    return result;
+}
+
+Test(letter_replay, selected_letters_share_their_rounds)
+{
+    make_letters(0, 899, 8);
+    cr_assert_eq(read_letters(GROUP), 900);
+    struct machine_result rising = request_each(true, 0, 3, 300);
+    (void)request_each(false, 1, 3, 100);
+    struct machine_result falling = request_each(true, 899, -3, 300);
+    struct machine_result repeated = request_each(true, 2, 0, 2);
+    cr_assert_leq(fixture_refill(f), 12);
+    cr_assert_eq(outcome_of(GROUP, rising).done, 300);
+    cr_assert_eq(outcome_of(GROUP, falling).done, 300);
+    cr_assert_eq(outcome_of(GROUP, repeated).done, 0);
+    cr_assert_eq(read_letters(GROUP), 200);
+    fixture_check(f);
+    join(0, 1, false);
+    settle();
+    for (unsigned i = 0; i < 900; i++) {
+        cr_assert_eq(jobs[i].acknowledged, i % 3 != 1, "job %u", i);
+        cr_assert_eq(jobs[i].letters, i % 3 == 1 && i > 300, "job %u", i);
+    }
+}
+
+/* The small letter after a large one would still fit into the round. */
+Test(letter_replay, a_full_round_passes_over_no_selected_letter)
+{
+    for (unsigned i = 0; i < 120; i++) {
+        make_letters(i, i, i % 2 == 0 ? 60000 : 8);
+    }
+    cr_assert_eq(read_letters(GROUP), 120);
+    struct machine_result result = request_each(true, 0, 1, 120);
+    cr_assert_geq(fixture_refill(f), 2);
+    cr_assert_eq(outcome_of(GROUP, result).done, 120);
+    cr_assert_eq(read_letters(GROUP), 0);
+    fixture_check(f);
+}
+
 Test(letter_replay, drop_newest_destroys_no_letter)
 {
     expect_partial_replay(
