@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/address.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <curl/curl.h>
 #include <openssl/err.h>
@@ -27,7 +28,9 @@ struct transfer {
     const char *type; /* of `content`; NULL: the request has no body */
     struct bytes content;
 
-    CURL *curl;
+    CURL *curl; /* NULL: it could not begin */
+    struct curl_slist *sent_headers;
+    CURLcode code;
     long status;
     struct buf body;
     json_t *warnings, *headers;
@@ -299,27 +302,25 @@ static struct curl_slist *add_path_copy(struct curl_slist *headers,
     return headers;
 }
 
-static CURLcode perform(struct transfer *t, const char *url)
+static void transfer_begin(struct transfer *t)
 {
-    t->curl = curl_easy_init();
-    if (t->curl == NULL) {
-        return CURLE_FAILED_INIT;
+    char *url = request_url(t->api, t->path);
+    t->code = url == NULL ? CURLE_URL_MALFORMAT : CURLE_FAILED_INIT;
+    t->curl = url == NULL ? NULL : curl_easy_init();
+    if (t->curl != NULL) {
+        /* A header without a value removes libcurl's default. */
+        char *type =
+            mem_printf("Content-Type: %s", t->type != NULL ? t->type : "");
+        t->sent_headers = add_path_copy(
+            curl_slist_append(curl_slist_append(NULL, "Expect:"), type),
+            t->path);
+        (void)curl_easy_setopt(t->curl, CURLOPT_HTTPHEADER, t->sent_headers);
+        set_connection(t->curl, t->api);
+        set_request(t, url);
+        set_callbacks(t);
+        mem_free(type);
     }
-    /* A header without a value removes libcurl's default. */
-    char *type = mem_printf("Content-Type: %s", t->type != NULL ? t->type : "");
-    struct curl_slist *headers =
-        curl_slist_append(curl_slist_append(NULL, "Expect:"), type);
-    headers = add_path_copy(headers, t->path);
-    (void)curl_easy_setopt(t->curl, CURLOPT_HTTPHEADER, headers);
-    set_connection(t->curl, t->api);
-    set_request(t, url);
-    set_callbacks(t);
-    CURLcode code = curl_easy_perform(t->curl);
-    (void)curl_easy_getinfo(t->curl, CURLINFO_RESPONSE_CODE, &t->status);
-    curl_easy_cleanup(t->curl);
-    curl_slist_free_all(headers);
-    mem_free(type);
-    return code;
+    mem_free(url);
 }
 
 static void explain(const struct transfer *t, CURLcode code, char *error)
@@ -355,21 +356,30 @@ static void explain(const struct transfer *t, CURLcode code, char *error)
 }
 
 /* Writes `error` unless the result is CURLE_OK. */
-static CURLcode request(struct transfer *t, char *error)
+static CURLcode transfer_end(struct transfer *t, char *error)
 {
-    char *url = request_url(t->api, t->path);
-    if (url == NULL) { /* not echoed: it may contain a password */
+    if (t->curl == NULL && t->code == CURLE_URL_MALFORMAT) {
+        /* The URL is not echoed: it may contain a password. */
         (void)snprintf(error, API_ERROR_SIZE,
                        "invalid URL; use http://HOST:PORT or "
                        "https://HOST:PORT, without a user name or password");
-        return CURLE_URL_MALFORMAT;
+    } else if (t->code != CURLE_OK) {
+        explain(t, t->code, error);
     }
-    CURLcode code = perform(t, url);
-    if (code != CURLE_OK) {
-        explain(t, code, error);
+    if (t->curl != NULL) {
+        (void)curl_easy_getinfo(t->curl, CURLINFO_RESPONSE_CODE, &t->status);
+        curl_easy_cleanup(t->curl);
+        curl_slist_free_all(t->sent_headers);
     }
-    mem_free(url);
-    return code;
+    return t->code;
+}
+
+static void perform(struct transfer *t)
+{
+    transfer_begin(t);
+    if (t->curl != NULL) {
+        t->code = curl_easy_perform(t->curl);
+    }
 }
 
 static json_t *parse_body(const struct transfer *t)
@@ -385,9 +395,9 @@ static void transfer_close(struct transfer *t)
     json_decref(t->headers);
 }
 
-static int exchange(struct transfer *t, struct api_reply *out, char *error)
+static int take_reply(struct transfer *t, struct api_reply *out, char *error)
 {
-    bool complete = request(t, error) == CURLE_OK;
+    bool complete = transfer_end(t, error) == CURLE_OK;
     *out = (struct api_reply){0};
     if (complete) {
         out->status = (int)t->status;
@@ -403,29 +413,54 @@ static int exchange(struct transfer *t, struct api_reply *out, char *error)
     return complete ? 0 : -1;
 }
 
+static int exchange(struct transfer *t, struct api_reply *out, char *error)
+{
+    perform(t);
+    return take_reply(t, out, error);
+}
+
+/* Takes `body`, which may be NULL. */
+static char *body_text(json_t *body)
+{
+    char *text = json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY);
+    json_decref(body);
+    return text;
+}
+
+static void body_text_free(char *text)
+{
+    if (text != NULL) {
+        explicit_bzero(text, strlen(text));
+    }
+    free(text);
+}
+
+static struct transfer transfer_of_text(const struct api *api,
+                                        const char *method, const char *path,
+                                        const char *text)
+{
+    return (struct transfer){.api = api,
+                             .method = method,
+                             .path = path,
+                             .type = text != NULL ? "application/json" : NULL,
+                             .content = bytes_str(text)};
+}
+
 /* ---- interface */
 
 int api_call_text(const struct api *api, const char *method, const char *path,
                   const char *text, struct api_reply *out, char *error)
 {
-    struct transfer t = {.api = api,
-                         .method = method,
-                         .path = path,
-                         .type = text != NULL ? "application/json" : NULL,
-                         .content = bytes_str(text)};
+    struct transfer t = transfer_of_text(api, method, path, text);
     return exchange(&t, out, error);
 }
 
 int api_call(const struct api *api, const char *method, const char *path,
              json_t *body, struct api_reply *out, char *error)
 {
-    char *text = json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY);
-    json_decref(body);
+    char *text = body_text(body);
     int rc = api_call_text(api, method, path, text, out, error);
-    if (text != NULL) {
-        explicit_bzero(text, strlen(text));
-    }
-    free(text);
+    body_text_free(text);
     return rc;
 }
 
@@ -446,7 +481,8 @@ int api_download(const struct api *api, const char *path,
 {
     struct transfer t = {
         .api = api, .method = "POST", .path = path, .take = take, .ctx = ctx};
-    CURLcode code = request(&t, error);
+    perform(&t);
+    CURLcode code = transfer_end(&t, error);
     int rc = 0;
     if (code == CURLE_WRITE_ERROR) {
         rc = API_REFUSED;
@@ -484,4 +520,74 @@ void api_reply_close(struct api_reply *r)
     r->body = NULL;
     r->warnings = NULL;
     r->headers = NULL;
+}
+
+/* ---- batches */
+
+#define POLL_MS 1000
+
+struct api_batch {
+    const struct api *api;
+    CURLM *multi; /* NULL: every request fails */
+    struct transfer transfers[API_BATCH_MAX];
+    char *texts[API_BATCH_MAX];
+    size_t count, taken;
+};
+
+struct api_batch *api_batch_create(const struct api *api)
+{
+    struct api_batch *b = mem_zalloc(1, sizeof *b);
+    b->api = api;
+    b->multi = curl_multi_init();
+    (void)curl_multi_setopt(b->multi, CURLMOPT_MAXCONNECTS,
+                            (long)API_BATCH_MAX);
+    return b;
+}
+
+void api_batch_add(struct api_batch *b, const char *method, const char *path,
+                   json_t *body)
+{
+    assert(b->count < API_BATCH_MAX && b->taken == 0);
+    struct transfer *t = &b->transfers[b->count];
+    b->texts[b->count] = body_text(body);
+    *t = transfer_of_text(b->api, method, path, b->texts[b->count++]);
+    transfer_begin(t);
+    if (t->curl != NULL) {
+        (void)curl_easy_setopt(t->curl, CURLOPT_PRIVATE, t);
+        (void)curl_multi_add_handle(b->multi, t->curl);
+    }
+}
+
+void api_batch_run(struct api_batch *b)
+{
+    int left = 0;
+    while (curl_multi_perform(b->multi, &left) == CURLM_OK && left > 0 &&
+           curl_multi_poll(b->multi, NULL, 0, POLL_MS, NULL) == CURLM_OK) {
+    }
+    const CURLMsg *done = NULL;
+    while ((done = curl_multi_info_read(b->multi, &left)) != NULL) {
+        char *own = NULL;
+        (void)curl_easy_getinfo(done->easy_handle, CURLINFO_PRIVATE, &own);
+        ((struct transfer *)(void *)own)->code = done->data.result;
+    }
+}
+
+int api_batch_take(struct api_batch *b, struct api_reply *out, char *error)
+{
+    assert(b->taken < b->count);
+    struct transfer *t = &b->transfers[b->taken];
+    (void)curl_multi_remove_handle(b->multi, t->curl);
+    int rc = take_reply(t, out, error);
+    body_text_free(b->texts[b->taken++]);
+    if (b->taken == b->count) {
+        b->taken = b->count = 0;
+    }
+    return rc;
+}
+
+void api_batch_destroy(struct api_batch *b)
+{
+    assert(b->count == 0);
+    (void)curl_multi_cleanup(b->multi);
+    mem_free(b);
 }

@@ -1,6 +1,6 @@
-/* A blocking client for the HTTP API, built on libcurl. Each request uses its
- * own connection, follows no redirect and is never retried. Proxy variables in
- * the environment are ignored. */
+/* A blocking client for the HTTP API, built on libcurl. A request follows no
+ * redirect. Outside a batch, it uses its own connection and is never retried.
+ * Proxy variables in the environment are ignored. */
 #ifndef ADMIN_AVOCETCTL_HTTP_H
 #define ADMIN_AVOCETCTL_HTTP_H
 
@@ -50,6 +50,24 @@ int api_upload(const struct api *api, const char *path, const char *type,
 /* Describes an error response. `body` may be NULL, and must outlive the text. */
 const char *api_error_text(int status, const json_t *body);
 void api_reply_close(struct api_reply *r);
+
+/* Requests that run at the same time, so that they share their commits. A batch
+ * keeps its connections for its next run. If the other side has closed one
+ * meanwhile, the request is sent again. */
+#define API_BATCH_MAX 64u
+struct api_batch;
+struct api_batch *api_batch_create(const struct api *api);
+/* As api_call(), for at most API_BATCH_MAX requests. `method` must outlive the
+ * run. */
+void api_batch_add(struct api_batch *b, const char *method, const char *path,
+                   json_t *body);
+/* Sends them, and waits for all responses. */
+void api_batch_run(struct api_batch *b);
+/* Call it once for each request, in their order. Returns as api_call(). The
+ * last call empties the batch. */
+int api_batch_take(struct api_batch *b, struct api_reply *out, char *error);
+/* The batch must be empty. */
+void api_batch_destroy(struct api_batch *b);
 
 /* Sends a POST and streams the response body to `take` until that returns
  * false. Returns 0 when the stream has ended; the caller checks that it is

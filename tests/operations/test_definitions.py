@@ -66,6 +66,31 @@ class DefinitionsTest(unittest.TestCase):
         self.run_file(exported.replace("******", "hunter2"), "apply")
         self.assertEqual(export(self.node), json.loads(exported))
 
+    def test_many_entries_share_their_commits(self):
+        def commits(*words):
+            before = self.node.api("/api/v5/cluster")[1]["applied_index"]
+            lines = self.run_file(file, *words).splitlines()
+            return lines, self.node.api("/api/v5/cluster")[1]["applied_index"] - before
+
+        file = {"rules": {f"user:u{n}": RULES for n in range(300)},
+                "policies": {f"$queue/q/{n}" if n != 100 else "$share": {"grace_s": 1 + n}
+                             for n in range(300)}}
+        lines, count = commits("apply")
+        self.assertEqual(lines, [f"create {part} {name}" for part in file for name in file[part]])
+        self.assertLess(count, 400)  # on a busy machine; usually about 50
+        self.assertEqual(commits("apply")[0], ["no changes"])
+        file = {"policies": {}}
+        self.assertEqual(len(commits("apply", "--prune")[0]), 300)
+        self.assertEqual(export(self.node)["policies"], {})
+
+    def test_each_invalid_entry_of_a_batch_is_named(self):
+        policies = {f"$queue/q/{n}": {"grace_s": "soon" if n % 40 == 0 else 1} for n in range(100)}
+        errors = self.run_file({"policies": policies, "options": {"max_packet_size": None}},
+                               "apply", code=1)
+        self.assertEqual([n for n in range(100) if f"'$queue/q/{n}'" in errors], [0, 40, 80])
+        self.assertIn("options 'max_packet_size'", errors)
+        self.assertEqual(export(self.node)["policies"], {})
+
     def test_one_fault_changes_nothing(self):
         empty = export(self.node)
         for section, entries, cause in (

@@ -6,7 +6,7 @@
 
 #include "admin/avocetctl/definitions/section.h"
 
-/* After section_check() of all entries. Returns DONE or FAILED. Removals come
+/* After section_check() of all sections. Returns DONE or FAILED. Removals come
  * last, so they make no room. */
 int conflicts_check(const struct section all[SECTIONS], bool prune);
 

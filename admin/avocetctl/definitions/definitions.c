@@ -109,16 +109,11 @@ static int check(struct plan *p)
 {
     bool valid = true;
     for (enum section_id id = 0; id < SECTIONS; id++) {
-        const char *name = NULL;
-        json_t *value = NULL;
-        json_object_foreach(p->sections[id].file, name, value)
-        {
-            int rc = section_check(p->control, &p->sections[id], name);
-            if (rc == UNREACHABLE) {
-                return rc;
-            }
-            valid &= rc == DONE;
+        int rc = section_check(p->control, &p->sections[id]);
+        if (rc == UNREACHABLE) {
+            return rc;
         }
+        valid &= rc == DONE;
     }
     return valid ? conflicts_check(p->sections, p->control->prune) : FAILED;
 }
@@ -198,58 +193,71 @@ static void report(struct plan *p, const struct section *s, const char *name,
 
 /* ---- the steps, in order */
 
-static int step(struct plan *p, const struct section *s, const char *name)
+static void report_step(void *ctx, const struct section *s, const char *name)
 {
-    json_t *wanted = json_object_get(s->file, name);
-    int rc = p->applies ? section_store(p->control, s, name, wanted) : DONE;
-    if (rc == DONE) {
-        report(p, s, name, wanted != NULL ? section_result(s, name) : NULL);
+    bool stays = json_object_get(s->file, name) != NULL;
+    report(ctx, s, name, stays ? section_result(s, name) : NULL);
+}
+
+/* Takes the definitions, which are as for section_store(). */
+static int take_steps(struct plan *p, const struct section *s,
+                      json_t *definitions)
+{
+    int rc = DONE;
+    const char *name = NULL;
+    json_t *value = NULL;
+    if (p->applies) {
+        rc = section_store(p->control, s, definitions, report_step, p);
+    } else {
+        json_object_foreach(definitions, name, value)
+        {
+            report_step(p, s, name);
+        }
     }
+    json_decref(definitions);
     return rc;
 }
 
 static int release_members(const struct plan *p, const struct section *s)
 {
-    int rc = DONE;
+    json_t *changes = json_object();
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(s->stored, name, value)
     {
-        json_t *change = conflicts_release(s, name);
-        if (rc == DONE && change != NULL) {
-            rc = section_store(p->control, s, name, change);
-        }
-        json_decref(change);
+        (void)json_object_set_new(changes, name, conflicts_release(s, name));
     }
+    int rc = section_store(p->control, s, changes, NULL, NULL);
+    json_decref(changes);
     return rc;
 }
 
 static int store_changes(struct plan *p, const struct section *s, bool growing)
 {
-    int rc = DONE;
+    json_t *definitions = json_object();
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(s->changes, name, value)
     {
-        if (rc == DONE && (conflicts_growth(s, name) > 0) == growing) {
-            rc = step(p, s, name);
+        if ((conflicts_growth(s, name) > 0) == growing) {
+            json_object_set(definitions, name, json_object_get(s->file, name));
         }
     }
-    return rc;
+    return take_steps(p, s, definitions);
 }
 
 static int prune(struct plan *p, const struct section *s)
 {
-    int rc = DONE;
+    json_t *removals = json_object();
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(s->stored, name, value)
     {
-        if (rc == DONE && json_object_get(s->file, name) == NULL) {
-            rc = step(p, s, name);
+        if (json_object_get(s->file, name) == NULL) {
+            json_object_set_new(removals, name, json_null());
         }
     }
-    return rc;
+    return take_steps(p, s, removals);
 }
 
 /* Removals come last, so that a renamed sink or queue misses no message. */

@@ -1,6 +1,7 @@
 #include "admin/avocetctl/definitions/section.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/topic.h"
 #include "plugins/kit/rights_json.h"
 
 #include <string.h>
@@ -185,32 +186,121 @@ static int refuse(const struct section *s, const char *name, const char *why)
     return control_error("%s '%s': %s", section_name(s->id), name, why);
 }
 
-static int submit(const struct control *c, const struct section *s,
-                  const char *name, json_t *value, const char *query,
-                  struct api_reply *out)
+/* Sends the entries of one section, and passes each success to `answered`. */
+struct sender {
+    const struct control *control;
+    const struct section *section;
+    const char *query;
+    int (*answered)(void *ctx, const char *name, json_t *body);
+    void *ctx;
+    struct api_batch *batch;
+    const char *names[API_BATCH_MAX];
+    size_t count;
+    int rc; /* UNREACHABLE wins over other errors */
+};
+
+static void note_result(struct sender *to, int rc)
+{
+    to->rc = rc == DONE || to->rc == UNREACHABLE ? to->rc : rc;
+}
+
+static int take_answer(struct sender *to, const char *name)
 {
     char error[API_ERROR_SIZE] = "";
-    struct change change = change_of(s, name, value);
-    char *path = mem_printf("%s%s", change.path, query);
-    int rc = api_call(&c->api, change.method, path, change.body, out, error);
-    mem_free(path);
-    mem_free(change.path);
-    if (rc != 0) {
-        (void)refuse(s, name, error);
+    struct api_reply r;
+    if (api_batch_take(to->batch, &r, error) != 0) {
+        if (to->rc != UNREACHABLE) {
+            (void)refuse(to->section, name, error);
+        }
         return UNREACHABLE;
     }
-    const char *message = text_of(out->body, "message");
-    return out->status >= 300 && message[0] != '\0' ? refuse(s, name, message)
-                                                    : control_check(c, out);
+    const char *message = text_of(r.body, "message");
+    int rc = r.status >= 300 && message[0] != '\0'
+                 ? refuse(to->section, name, message)
+                 : control_check(to->control, &r);
+    rc = rc != DONE ? rc : to->answered(to->ctx, name, r.body);
+    api_reply_close(&r);
+    return rc;
+}
+
+static void flush(struct sender *to)
+{
+    api_batch_run(to->batch);
+    for (size_t i = 0; i < to->count; i++) {
+        note_result(to, take_answer(to, to->names[i]));
+    }
+    to->count = 0;
+}
+
+/* Is it the policy of one queue, or the rules of one user or client? The leader
+ * removes rules one at a time, and others would have to wait for the batch. */
+static bool is_independent(const struct section *s, const char *name,
+                           const json_t *value)
+{
+    struct topic_filter parsed;
+    if (s->id == SECTION_RULES) {
+        return value != NULL && source_of(s->id, name)->key != NULL;
+    }
+    return s->id == SECTION_POLICIES &&
+           topic_filter_parse(&parsed, bytes_str(name)) == 0 &&
+           parsed.group.len > 0;
+}
+
+/* `name` must outlive the next flush(). A NULL value removes the entry. */
+static void submit(struct sender *to, const char *name, json_t *value)
+{
+    struct change change = change_of(to->section, name, value);
+    char *path = mem_printf("%s%s", change.path, to->query);
+    api_batch_add(to->batch, change.method, path, change.body);
+    mem_free(path);
+    mem_free(change.path);
+    to->names[to->count++] = name;
+    if (to->count == API_BATCH_MAX ||
+        !is_independent(to->section, name, value)) {
+        flush(to);
+    }
+}
+
+struct storing {
+    const struct section *section;
+    section_stored_fn *stored;
+    void *ctx;
+};
+
+static int note_stored(void *ctx, const char *name, json_t *body)
+{
+    const struct storing *storing = ctx;
+    if (storing->stored != NULL) {
+        storing->stored(storing->ctx, storing->section, name);
+    }
+    return DONE;
 }
 
 int section_store(const struct control *c, const struct section *s,
-                  const char *name, json_t *definition)
+                  json_t *definitions, section_stored_fn *stored, void *ctx)
 {
-    struct api_reply r;
-    int rc = submit(c, s, name, definition, "", &r);
-    api_reply_close(&r);
-    return rc;
+    struct storing storing = {s, stored, ctx};
+    struct sender to = {.control = c,
+                        .section = s,
+                        .query = "",
+                        .answered = note_stored,
+                        .ctx = &storing,
+                        .batch = api_batch_create(&c->api)};
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(definitions, name, value)
+    {
+        value = json_is_null(value) ? NULL : value;
+        if (!is_independent(s, name, value)) {
+            flush(&to);
+        }
+        if (to.rc == DONE) {
+            submit(&to, name, value);
+        }
+    }
+    flush(&to);
+    api_batch_destroy(to.batch);
+    return to.rc;
 }
 
 /* ---- checking */
@@ -258,35 +348,51 @@ static json_t *normalize_rules(const json_t *rules)
     return shown;
 }
 
-int section_check(const struct control *c, struct section *s, const char *name)
+static int note_dry_run(void *ctx, const char *name, json_t *body)
 {
-    json_t *value = json_object_get(s->file, name);
-    const json_t *stored = json_object_get(s->stored, name);
-    int rc = check_form(s, name, value);
-    if (rc != DONE || json_equal(value, stored)) {
-        return rc;
-    }
-    struct api_reply r;
-    rc = submit(c, s, name, value, "?dry_run=true", &r);
+    struct section *s = ctx;
     if (s->id == SECTION_RULES) {
-        json_object_set_new(r.body, "definition", normalize_rules(value));
+        json_object_set_new(body, "definition",
+                            normalize_rules(json_object_get(s->file, name)));
     } else if (s->id == SECTION_OPTIONS) {
         json_object_set(
-            r.body, "definition",
-            json_object_get(json_object_get(r.body, "definition"), name));
+            body, "definition",
+            json_object_get(json_object_get(body, "definition"), name));
     }
-    json_t *result = json_object_get(r.body, "definition");
+    json_t *result = json_object_get(body, "definition");
+    if (result == NULL) {
+        return refuse(s, name, "the node's response has no definition");
+    }
     strip_state(result);
-    if (rc == DONE && result == NULL) {
-        rc = refuse(s, name, "the node's response has no definition");
+    if (!json_equal(result, json_object_get(s->stored, name)) ||
+        json_is_true(json_object_get(body, "settings_changed"))) {
+        json_object_set(s->changes, name, body);
     }
-    if (rc == DONE &&
-        (!json_equal(result, stored) ||
-         json_is_true(json_object_get(r.body, "settings_changed")))) {
-        json_object_set(s->changes, name, r.body);
+    return DONE;
+}
+
+int section_check(const struct control *c, struct section *s)
+{
+    struct sender to = {.control = c,
+                        .section = s,
+                        .query = "?dry_run=true",
+                        .answered = note_dry_run,
+                        .ctx = s,
+                        .batch = api_batch_create(&c->api)};
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(s->file, name, value)
+    {
+        int rc = to.rc == UNREACHABLE ? to.rc : check_form(s, name, value);
+        note_result(&to, rc);
+        if (rc == DONE &&
+            !json_equal(value, json_object_get(s->stored, name))) {
+            submit(&to, name, value);
+        }
     }
-    api_reply_close(&r);
-    return rc;
+    flush(&to);
+    api_batch_destroy(to.batch);
+    return to.rc;
 }
 
 json_t *section_result(const struct section *s, const char *name)

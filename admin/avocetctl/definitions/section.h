@@ -29,12 +29,18 @@ struct section {
 const char *section_name(enum section_id id);
 /* Fills s->stored. Secrets are redacted. */
 int section_read(const struct control *c, struct section *s);
-/* Validates an entry of the file, and adds it to s->changes if it differs. */
-int section_check(const struct control *c, struct section *s, const char *name);
+/* Validates all entries of the file, reports each invalid one, and adds those
+ * that differ to s->changes. */
+int section_check(const struct control *c, struct section *s);
 /* The definition that a checked entry will have, or else the stored one. */
 json_t *section_result(const struct section *s, const char *name);
-/* A NULL definition removes the entry. */
+
+typedef void section_stored_fn(void *ctx, const struct section *s,
+                               const char *name);
+/* Stores the definitions of an object in its order; null removes an entry.
+ * Those that cannot affect each other are sent together. It stops after the
+ * first of these batches that has an error. `stored` may be NULL. */
 int section_store(const struct control *c, const struct section *s,
-                  const char *name, json_t *definition);
+                  json_t *definitions, section_stored_fn *stored, void *ctx);
 
 #endif
