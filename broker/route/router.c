@@ -23,7 +23,7 @@ struct router {
     uint64_t generation;
     struct filter_index *index;
     size_t names; /* in the index that are no filters of messages */
-    size_t transients;
+    size_t transients[3]; /* by QoS */
     struct u64map groups; /* id -> struct group_place * */
     struct u64map streams; /* the same, for the groups of streams */
     /* Of all filters. They only count in durable_groups, so that they cost a
@@ -245,7 +245,7 @@ bool router_add(struct router *r, struct bytes full,
     bool name = is_name(full);
     bool first = e->receiver_count == 1;
     r->names += name && first;
-    r->transients += !name && !o->durable;
+    r->transients[o->qos] += !name && !o->durable;
     return first && !name;
 }
 
@@ -257,7 +257,8 @@ bool router_remove(struct router *r, struct router_subscriber *s,
     struct filter_node *node = filter_node_at(r->index, place.filter);
     struct router_entry *e = entry_of(node);
     bool name = is_name(filter_node_filter(r->index, node));
-    r->transients -= !name && !receiver_at(e, place.position)->durable;
+    const struct router_receiver *old = receiver_at(e, place.position);
+    r->transients[old->qos] -= !name && !old->durable;
     struct router_receiver last = *receiver_at(e, e->receiver_count - 1);
     last.subscriber->places[last.number].position = place.position;
     receiver_set(e, place.position, last);
@@ -313,6 +314,13 @@ router_subscription(const struct router *r, const struct router_subscriber *s,
 void router_change(struct router *r, struct router_subscriber *s,
                    uint32_t number, const struct router_receiver *o)
 {
+    struct bytes full;
+    const struct router_receiver *old =
+        router_subscription(r, s, number, &full);
+    if (!is_name(full)) {
+        r->transients[old->qos] -= !old->durable;
+        r->transients[o->qos] += !o->durable;
+    }
     struct router_receiver receiver = *o;
     receiver.subscriber = s;
     receiver.number = number & ROUTER_SUBSCRIPTIONS_MAX;
@@ -504,7 +512,13 @@ size_t router_filters(const struct router *r)
 
 size_t router_transients(const struct router *r)
 {
-    return r->transients;
+    return r->transients[0] + r->transients[1] + r->transients[2];
+}
+
+size_t router_transients_at(const struct router *r, uint8_t qos)
+{
+    assert(qos <= 2);
+    return r->transients[qos];
 }
 
 const struct router_member *router_pick(const struct router *r,

@@ -161,6 +161,7 @@ uint64_t router_generation(const struct router *r);
 size_t router_filters(const struct router *r);
 /* Plain subscriptions of transient sessions here: nobody else knows them. */
 size_t router_transients(const struct router *r);
+size_t router_transients_at(const struct router *r, uint8_t qos);
 
 /* What a choice depends on beside the group. */
 struct router_choice {

@@ -485,8 +485,9 @@ uint64_t session_watch_window(struct session *s);
 /* For how long, in milliseconds, such a message has been outside the window
  * because the client has acknowledged only later ones. 0 if there is none. */
 uint64_t session_skipped_ms(const struct session *s);
-void session_subscriptions(const struct session *s,
-                           void (*fn)(void *ctx,
+/* Visits its subscriptions but the first `skip`, until `fn` returns false. */
+void session_subscriptions(const struct session *s, uint64_t skip,
+                           bool (*fn)(void *ctx,
                                       const struct exchange_filter *f),
                            void *ctx);
 

@@ -24,8 +24,10 @@ void database_list(struct request *q, enum database_kind kind, const char *like,
 {
     struct buf begin = {0};
     database_setting(&begin, kind, (struct bytes){0});
-    settings_page(q, buf_bytes(&begin), like,
-                  kind == DATABASE_USERS ? user_matches : NULL, row);
+    bool by_role =
+        kind == DATABASE_USERS && query_has(&q->query, "is_superuser");
+    settings_page(q, buf_bytes(&begin), like, by_role ? user_matches : NULL,
+                  row);
     buf_close(&begin);
 }
 

@@ -24,7 +24,7 @@ struct clients_job {
     bool more;        /* the turn ended before the list */
     bool hasnext;
     bool count_all; /* the walk continues after the page, to count the rest */
-    uint64_t total;
+    uint64_t total; /* of all clients, or of the filter's user */
     struct buf rows;
 };
 
@@ -65,12 +65,26 @@ static void list_run(void *owner, struct job *j)
 {
     struct clients_job *c = (struct clients_job *)j;
     const struct machine *m = replica_machine(owner);
-    struct machine_counts counts;
-    machine_counts(m, &counts);
-    c->total = counts.sessions;
+    const struct bytes user = c->filter.username;
     c->budget = HTTP_SLICE;
     c->more = false;
-    machine_sessions_list(m, c->after, look_at, c);
+    if (user.len == 0) {
+        struct machine_counts counts;
+        machine_counts(m, &counts);
+        c->total = counts.sessions;
+        machine_sessions_list(m, c->after, look_at, c);
+        return;
+    }
+    bool seeks = c->matched == 0 && client_filter_is_user(&c->filter);
+    uint64_t skip = seeks ? c->page.skip : 0;
+    c->matched += skip;
+    c->total = machine_user_sessions_count(m, user);
+    machine_user_sessions_list(m, user, c->after, skip, look_at, c);
+}
+
+static bool counts_by_index(const struct clients_job *c)
+{
+    return !client_filter_any(&c->filter) || client_filter_is_user(&c->filter);
 }
 
 /* Takes meta. */
@@ -90,9 +104,9 @@ static void list_done(struct request *q, struct job *j)
         job_cluster_again(j);
         return;
     }
-    uint64_t count = c->count_all                    ? c->matched
-                     : client_filter_any(&c->filter) ? PAGE_COUNT_UNKNOWN
-                                                     : c->total;
+    uint64_t count = c->count_all         ? c->matched
+                     : counts_by_index(c) ? c->total
+                                          : PAGE_COUNT_UNKNOWN;
     reply_rows(q, c, page_meta(&c->page, count, c->hasnext));
 }
 
@@ -152,7 +166,7 @@ void api_clients_list(struct request *q)
     /* As in EMQX, a search for a substring ends with its page. */
     bool searches =
         c->filter.like_client_id.p != NULL || c->filter.like_username.p != NULL;
-    c->count_all = by_id || (client_filter_any(&c->filter) &&
+    c->count_all = by_id || (!counts_by_index(c) &&
                              (!searches || counting_is_wanted(&q->query)));
     job_cluster(q->http, q, &c->job, by_id ? lookup_run : list_run, list_done);
 }

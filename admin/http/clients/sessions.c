@@ -32,6 +32,15 @@ bool client_next(struct reader *r, struct machine_session *out)
 
 /* ---- filters */
 
+static struct bytes only_username(const struct query *q)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < q->count; i++) {
+        count += bytes_equal_str(q->v[i].name, "username");
+    }
+    return count == 1 ? query_get(q, "username") : (struct bytes){0};
+}
+
 void client_filter_parse(struct client_filter *out, const struct request *r)
 {
     const struct query *q = &r->query;
@@ -47,6 +56,7 @@ void client_filter_parse(struct client_filter *out, const struct request *r)
                                                      : CLIENT_DISCONNECTED,
         .clean = bytes_equal_str(query_get(q, "clean_start"), "true"),
         .by_name = query_has(q, "username") || query_has(q, "clientid"),
+        .username = only_username(q),
         .like_client_id = query_get(q, "like_clientid"),
         .like_username = query_get(q, "like_username"),
         .address = query_get(q, "ip_address"),
@@ -68,6 +78,14 @@ bool client_filter_any(const struct client_filter *f)
            f->like_username.p != NULL || f->address.p != NULL ||
            f->connected_from_ms != 0 || f->connected_to_ms != 0 ||
            f->created_from_ms != 0 || f->created_to_ms != 0;
+}
+
+bool client_filter_is_user(const struct client_filter *f)
+{
+    struct client_filter rest = *f;
+    rest.by_name = false;
+    return f->username.len > 0 && !query_has(f->query, "clientid") &&
+           !client_filter_any(&rest);
 }
 
 static bool contains(struct bytes text, struct bytes part)

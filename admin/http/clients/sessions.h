@@ -20,6 +20,7 @@ struct client_filter {
     enum { CLIENT_CONNECTED, CLIENT_DISCONNECTED, CLIENT_IDLE } state;
     uint64_t version;
     bool clean;
+    struct bytes username; /* empty unless the query has exactly one */
     struct bytes like_client_id, like_username, address;
     uint64_t connected_from_ms, connected_to_ms; /* 0: no limit */
     uint64_t created_from_ms, created_to_ms;
@@ -27,6 +28,8 @@ struct client_filter {
 /* Reads the validated query of a request. The strings point into it. */
 void client_filter_parse(struct client_filter *out, const struct request *r);
 bool client_filter_any(const struct client_filter *f);
+/* Does it select all the clients of `username`, and no others? */
+bool client_filter_is_user(const struct client_filter *f);
 bool client_filter_fits(const struct client_filter *f,
                         const struct machine_session *s);
 

@@ -3,8 +3,10 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
+#include "broker/route/router.h"
 
 /* Sessions of a worker per turn. */
 #define WORKER_SLICE 500u
@@ -110,10 +112,15 @@ const char *sub_filter_parse(struct sub_filter *out, struct http *h,
     return NULL;
 }
 
+static bool reads_topics(const struct sub_filter *f)
+{
+    return f->topic.p != NULL || f->match_topic.p != NULL ||
+           f->share_group.p != NULL;
+}
+
 bool sub_filter_any(const struct sub_filter *f)
 {
-    return f->by_qos || f->by_durable || f->by_node || f->topic.p != NULL ||
-           f->match_topic.p != NULL || f->share_group.p != NULL;
+    return f->by_qos || f->by_durable || f->by_node || reads_topics(f);
 }
 
 static bool topics_fit(const struct sub_filter *f, const struct sub *s)
@@ -158,6 +165,73 @@ bool sub_window_offer(struct sub_window *w)
     return w->matched > w->skip;
 }
 
+/* ---- what a scan need not visit */
+
+static uint64_t rows_before_page(const struct sub_window *w)
+{
+    return saturating_sub(w->skip, w->matched);
+}
+
+static void window_count_to(struct sub_window *w, uint64_t matched)
+{
+    w->matched = max_u64(w->matched, matched);
+    w->hasnext |= w->matched > w->skip + w->limit;
+}
+
+static bool scan_is_over(const struct sub_scan *scan)
+{
+    return scan->window.hasnext &&
+           (scan->is_counted || !scan->window.count_all);
+}
+
+/* Sums up the numbers by `durable` and QoS that the filter selects. */
+static uint64_t count_matches(const struct sub_scan *scan,
+                              uint64_t counts[2][3])
+{
+    uint64_t sum = 0;
+    for (uint8_t i = 0; i < 2 * 3; i++) {
+        const struct sub s = {
+            .durable = i >= 3, .qos = i % 3, .node = scan->self};
+        if (sub_filter_fits(&scan->filter, &s)) {
+            sum += counts[s.durable][s.qos];
+        }
+    }
+    return sum;
+}
+
+/* Call it before and after each slice, with the number of all the scan's
+ * matches. True if it has ended the scan, because no further row is needed. */
+static bool end_by_count(struct sub_scan *scan, uint64_t count)
+{
+    struct sub_window *w = &scan->window;
+    bool misses_page = count <= rows_before_page(w) ||
+                       w->matched >= w->skip + w->limit;
+    if (!scan->is_counted ||
+        !(w->hasnext || (misses_page && !scan->has_begun))) {
+        return false;
+    }
+    window_count_to(w, scan->earlier + count);
+    scan->end = true;
+    return true;
+}
+
+/* Does the filter select all subscriptions of this session? */
+static bool selects_all(const struct sub_filter *f,
+                        const struct machine_session *s)
+{
+    const struct sub any = {.node = s->node, .durable = s->durable};
+    return !f->by_qos && !reads_topics(f) && sub_filter_fits(f, &any);
+}
+
+/* Counts those of the next `count` matches that precede the page, and returns
+ * their number. */
+static uint64_t pass_to_page(struct sub_window *w, uint64_t count)
+{
+    uint64_t passed = min_u64(count, rows_before_page(w));
+    w->matched += passed;
+    return passed;
+}
+
 /* ---- in the machine: on the cluster thread */
 
 static struct sub of_machine(const struct machine_session *s,
@@ -177,9 +251,8 @@ static struct sub of_machine(const struct machine_session *s,
 
 struct slice {
     struct sub_scan *scan;
-    const struct machine *machine;
+    struct machine *machine;
     const struct machine_session *session;
-    uint64_t at; /* in the session */
     unsigned budget;
 };
 
@@ -188,7 +261,7 @@ static bool spent(struct slice *slice)
     if (slice->scan->rows.len >= SLICE_BYTES) {
         slice->budget = 0;
     }
-    if (slice->budget == 0 || sub_window_over(&slice->scan->window)) {
+    if (slice->budget == 0 || scan_is_over(slice->scan)) {
         return true;
     }
     slice->budget--;
@@ -200,9 +273,6 @@ static bool look_at_subscription(void *ctx,
 {
     struct slice *slice = ctx;
     struct sub_scan *scan = slice->scan;
-    if (slice->at++ < scan->inside) {
-        return true;
-    }
     if (spent(slice)) {
         return false;
     }
@@ -222,7 +292,7 @@ static bool look_at_session(void *ctx, const struct machine_session *s)
     struct slice *slice = ctx;
     struct sub_scan *scan = slice->scan;
     if (spent(slice)) {
-        scan->end = sub_window_over(&scan->window);
+        scan->end = scan_is_over(scan);
         return false;
     }
     if (scan->inside_of != s->id) {
@@ -230,9 +300,14 @@ static bool look_at_session(void *ctx, const struct machine_session *s)
         scan->inside = 0;
     }
     slice->session = s;
-    slice->at = 0;
-    machine_subscriptions_list(slice->machine, s->id, look_at_subscription,
-                               slice);
+    if (selects_all(&scan->filter, s)) {
+        scan->inside += pass_to_page(
+            &scan->window, saturating_sub(s->subscriptions, scan->inside));
+    }
+    if (scan->inside < s->subscriptions) {
+        machine_subscriptions_list_from(slice->machine, s->id, scan->inside,
+                                        look_at_subscription, slice);
+    }
     if (slice->budget == 0) {
         scan->end = false; /* perhaps not through with this session */
         return false;
@@ -247,25 +322,49 @@ static void machine_run(void *owner, struct job *j)
     struct sub_scan *scan = (struct sub_scan *)j;
     struct slice slice = {
         .scan = scan, .machine = replica_machine(owner), .budget = HTTP_SLICE};
+    uint64_t counts[2][3];
+    scan->is_counted = machine_subscriptions_count(slice.machine, counts) &&
+                       !scan->filter.by_node && !reads_topics(&scan->filter);
+    uint64_t count = scan->is_counted ? count_matches(scan, counts) : 0;
+    if (end_by_count(scan, count)) {
+        return;
+    }
+    scan->has_begun = true;
     scan->end = true;
     machine_sessions_list(slice.machine, scan->after, look_at_session, &slice);
+    (void)end_by_count(scan, count);
 }
 
 static bool collect(void *ctx, const struct machine_subscription *sub)
 {
-    struct slice *slice = ctx;
+    const struct slice *slice = ctx;
+    struct sub_scan *scan = slice->scan;
     struct sub s = of_machine(slice->session, sub);
-    sub_put(&slice->scan->rows, &s);
-    return slice->scan->rows.len <= REQUEST_PAGE_BYTES_MAX;
+    if (sub_filter_fits(&scan->filter, &s) && sub_window_offer(&scan->window)) {
+        sub_put(&scan->rows, &s);
+    }
+    return scan->rows.len <= REQUEST_PAGE_BYTES_MAX && !scan_is_over(scan);
 }
 
-void sub_collect(const struct machine *m, const struct machine_session *s,
-                 struct buf *rows)
+/* Begins to collect `count` subscriptions, which all match if `all_match`.
+ * Returns how many need no visit. */
+static uint64_t collect_begin(struct sub_scan *scan, bool all_match,
+                              uint64_t count)
 {
-    struct sub_scan scan = {.rows = *rows};
-    struct slice slice = {.scan = &scan, .machine = m, .session = s};
-    machine_subscriptions_list(m, s->id, collect, &slice);
-    *rows = scan.rows;
+    scan->is_counted = all_match;
+    scan->has_begun = true;
+    scan->earlier = scan->window.matched;
+    return all_match ? pass_to_page(&scan->window, count) : 0;
+}
+
+void sub_collect(struct sub_scan *scan, struct machine *m,
+                 const struct machine_session *s)
+{
+    struct slice slice = {.scan = scan, .machine = m, .session = s};
+    uint64_t skip =
+        collect_begin(scan, selects_all(&scan->filter, s), s->subscriptions);
+    machine_subscriptions_list_from(m, s->id, skip, collect, &slice);
+    (void)end_by_count(scan, s->subscriptions);
 }
 
 /* ---- in a worker */
@@ -274,15 +373,15 @@ struct plain {
     struct bytes client_id;
 };
 
-static void look_at_plain(void *ctx, const struct exchange_filter *f)
+static bool look_at_plain(void *ctx, const struct exchange_filter *f)
 {
     const struct plain *p = ctx;
     struct topic_filter t;
-    if (p->scan->rows.len > REQUEST_PAGE_BYTES_MAX) {
-        return; /* the request is refused */
+    if (p->scan->rows.len > REQUEST_PAGE_BYTES_MAX || scan_is_over(p->scan)) {
+        return false;
     }
     if (topic_filter_parse(&t, f->full) != 0 || topic_filter_joins(&t)) {
-        return; /* members of groups and readers of streams are in the machine */
+        return true; /* members and readers of streams are in the machine */
     }
     struct sub s = {
         .client_id = p->client_id,
@@ -295,22 +394,22 @@ static void look_at_plain(void *ctx, const struct exchange_filter *f)
     };
     struct sub_window *w = &p->scan->window;
     if (!sub_filter_fits(&p->scan->filter, &s) || !sub_window_offer(w)) {
-        return;
+        return true;
     }
     sub_put(&p->scan->rows, &s);
     w->bytes += s.topic.len + s.client_id.len;
     if (w->bytes_max != 0 && w->bytes > w->bytes_max) {
         w->limit = w->matched - w->skip; /* the next one lies behind it */
     }
+    return true;
 }
 
-static void worker_run(void *owner, struct job *j)
+static void visit_sessions(struct sub_scan *scan,
+                           const struct session_host *host)
 {
-    struct sub_scan *scan = (struct sub_scan *)j;
-    const struct session_host *host = worker_sessions(owner);
     unsigned budget = WORKER_SLICE;
     while (budget-- > 0 && scan->rows.len < SLICE_BYTES &&
-           !sub_window_over(&scan->window)) {
+           !scan_is_over(scan)) {
         struct session_info info;
         uint64_t conn;
         const struct session *s =
@@ -325,21 +424,40 @@ static void worker_run(void *owner, struct job *j)
             p.client_id.len = 0;
         }
         if (info.connected && !info.durable) {
-            session_subscriptions(s, look_at_plain, &p);
+            session_subscriptions(s, 0, look_at_plain, &p);
         }
     }
-    scan->end = sub_window_over(&scan->window);
+    scan->end = scan_is_over(scan);
 }
 
-void sub_collect_plain(const struct session *s, uint64_t self, struct buf *rows)
+static void worker_run(void *owner, struct job *j)
+{
+    struct sub_scan *scan = (struct sub_scan *)j;
+    const struct session_host *host = worker_sessions(owner);
+    uint64_t counts[2][3] = {0};
+    for (uint8_t qos = 0; qos < 3; qos++) {
+        counts[false][qos] = router_transients_at(host->router, qos);
+    }
+    scan->is_counted = !reads_topics(&scan->filter);
+    uint64_t count = scan->is_counted ? count_matches(scan, counts) : 0;
+    if (!end_by_count(scan, count)) {
+        scan->has_begun = true;
+        visit_sessions(scan, host);
+        (void)end_by_count(scan, count);
+    }
+}
+
+void sub_collect_plain(struct sub_scan *scan, const struct session *s,
+                       const struct machine_session *row)
 {
     struct session_info info;
     session_info(s, &info);
-    struct sub_scan scan = {
-        .rows = *rows, .self = self, .window = {.limit = UINT64_MAX}};
-    struct plain p = {.scan = &scan, .client_id = info.client_id};
-    session_subscriptions(s, look_at_plain, &p);
-    *rows = scan.rows;
+    struct plain p = {.scan = scan, .client_id = info.client_id};
+    /* The worker's list also has the subscriptions that are in the machine. */
+    bool all_match = row->subscriptions == 0 && selects_all(&scan->filter, row);
+    uint64_t skip = collect_begin(scan, all_match, info.subscriptions);
+    session_subscriptions(s, skip, look_at_plain, &p);
+    (void)end_by_count(scan, info.subscriptions);
 }
 
 /* ---- starting them */
@@ -356,6 +474,7 @@ static struct sub_scan *scan_create(struct request *q,
     struct sub_scan *s = mem_zalloc(1, sizeof *s);
     s->filter = *f;
     s->window = *w;
+    s->earlier = w->matched;
     s->self = http_self(q->http);
     s->job.drop = scan_drop;
     return s;

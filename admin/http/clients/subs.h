@@ -64,6 +64,9 @@ struct sub_scan {
     struct sub_window window;
     struct buf rows; /* sub_put(); of this slice */
     bool end;
+    bool has_begun;
+    bool is_counted;  /* an index has the number of its matches */
+    uint64_t earlier; /* window.matched when it began */
     uint64_t self; /* node */
     /* in the machine */
     uint64_t after;  /* id of the last session that is finished */
@@ -82,13 +85,14 @@ void sub_scan_worker(struct request *q, unsigned worker,
 /* The next slice. */
 void sub_scan_again(struct sub_scan *s);
 
-/* Subscriptions of one session in the machine, into rows. Both functions stop
- * once the rows exceed REQUEST_PAGE_BYTES_MAX. */
-void sub_collect(const struct machine *m, const struct machine_session *s,
-                 struct buf *rows);
-/* Plain ones of a session on this worker, into rows. */
+/* These offer one session's matching subscriptions to a window that counts all,
+ * and add those within it to `rows`. They stop once the rows exceed
+ * REQUEST_PAGE_BYTES_MAX. First come those in the machine. */
+void sub_collect(struct sub_scan *scan, struct machine *m,
+                 const struct machine_session *s);
+/* Then the plain ones of a session on this worker. `row` is the machine's. */
 struct session;
-void sub_collect_plain(const struct session *s, uint64_t self,
-                       struct buf *rows);
+void sub_collect_plain(struct sub_scan *scan, const struct session *s,
+                       const struct machine_session *row);
 
 #endif

@@ -241,6 +241,15 @@ static void add_text(struct buf *path, const char *name, struct bytes value)
     }
 }
 
+static void add_filter(struct buf *path, const struct query *query)
+{
+    static const char *const names[] = {"qos", "durable", "topic",
+                                        "match_topic", "share_group"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        add_text(path, names[i], query_get(query, names[i]));
+    }
+}
+
 static void ask_path(struct request *q, const struct walk *w, struct buf *path)
 {
     uint64_t wanted = w->topics ? ASK_ROWS : room(w) - w->asked_rows;
@@ -252,11 +261,7 @@ static void ask_path(struct request *q, const struct walk *w, struct buf *path)
         buf_add_str(path, "&all=true");
     }
     buf_add_str(path, w->topics ? "&ids=none" : "&ids=once");
-    static const char *const names[] = {"qos", "durable", "topic",
-                                        "match_topic", "share_group"};
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        add_text(path, names[i], query_get(&q->query, names[i]));
-    }
+    add_filter(path, &q->query);
 }
 
 /* Takes the rows of one answer; false when the node has no more of them. */
@@ -442,11 +447,11 @@ void api_subscriptions_local(struct request *q)
     walk_workers(q);
 }
 
-/* ---- of one client */
+/* ---- of one client: all of them, or for /subscriptions a filtered page */
 struct client_subs {
     struct client_job found; /* first; row is the session */
-    struct buf rows;
-    bool plain; /* those on its worker are missing */
+    struct sub_scan scan;    /* not a job of its own */
+    struct page page;        /* limit 0: there are no pages */
 };
 
 static void client_subs_drop(struct job *j)
@@ -454,50 +459,18 @@ static void client_subs_drop(struct job *j)
     struct client_subs *c = (struct client_subs *)j;
     buf_close(&c->found.client_id);
     buf_close(&c->found.row);
-    buf_close(&c->rows);
-}
-
-/* Answers with these rows (taken): as they are for /clients/{id}/…, filtered
- * and paged for /subscriptions. */
-static void reply_rows(struct request *q, json_t *rows)
-{
-    struct sub_filter filter;
-    struct page page;
-    if (q->parameters.count > 0) {
-        list_reply_json(q, rows);
-        return;
-    }
-    const char *wrong = sub_filter_parse(&filter, q->http, &q->query);
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-    } else if (request_page(q, &page)) {
-        struct sub_window window = {.skip = page.skip, .limit = page.limit};
-        json_t *out = json_array();
-        size_t i;
-        json_t *row;
-        json_array_foreach(rows, i, row)
-        {
-            struct sub s;
-            sub_of_json(q->http, row, &s);
-            if (sub_filter_fits(&filter, &s) && sub_window_offer(&window)) {
-                json_array_append(out, row);
-            }
-        }
-        list_reply_json(
-            q, page_render(&page, out, window.matched, window.hasnext));
-    }
-    json_decref(rows);
+    buf_close(&c->scan.rows);
 }
 
 static void client_subs_run(void *owner, struct job *j)
 {
     struct client_subs *c = (struct client_subs *)j;
-    const struct machine *m = replica_machine(owner);
+    struct machine *m = replica_machine(owner);
     struct machine_session s;
     if (machine_session_get(m, buf_bytes(&c->found.client_id), &s)) {
         c->found.found = true;
         client_put(&c->found.row, &s);
-        sub_collect(m, &s, &c->rows);
+        sub_collect(&c->scan, m, &s);
     }
 }
 
@@ -509,39 +482,25 @@ static void plain_run(void *owner, struct job *j)
     if (client_row(&c->found, &s)) {
         const struct session *session = u64map_get(&host->by_conn, s.conn);
         if (session != NULL) {
-            sub_collect_plain(session, s.node, &c->rows);
+            sub_collect_plain(&c->scan, session, &s);
         }
     }
-}
-
-static void client_subs_done(struct request *q, struct job *j);
-
-static void ask_plain(struct request *q, const struct client_subs *done,
-                      const struct machine_session *s)
-{
-    struct client_subs *c = mem_zalloc(1, sizeof *c);
-    c->found.job.drop = client_subs_drop;
-    c->found.found = true;
-    client_put(&c->found.row, s);
-    buf_add(&c->rows, done->rows.data, done->rows.len);
-    c->plain = true;
-    job_worker(q->http, q, EXCHANGE_CONN_WORKER(s->conn), &c->found.job,
-               plain_run, client_subs_done);
 }
 
 static void refuse_too_large(struct request *q)
 {
     request_error(q, 400, "EXCEED_LIMIT",
-                  "the subscriptions of this client exceed %u MiB; page "
-                  "through GET /subscriptions without clientid",
+                  "the subscriptions of this client exceed %u MiB; read "
+                  "smaller pages of GET /subscriptions, with or without "
+                  "clientid",
                   REQUEST_PAGE_BYTES_MAX >> 20);
 }
 
 static void elsewhere_told(struct request *q, struct job *j)
 {
     struct ask *a = (struct ask *)j;
-    if (a->ok && a->status == 200 && json_is_array(a->body)) {
-        reply_rows(q, json_incref(a->body));
+    if (a->ok && a->status == 200 && a->body != NULL) {
+        list_reply_json(q, json_incref(a->body));
     } else if (a->ok && bytes_equal_str(json_get_bytes(a->body, "code"),
                                         "EXCEED_LIMIT")) {
         refuse_too_large(q);
@@ -551,12 +510,22 @@ static void elsewhere_told(struct request *q, struct job *j)
     }
 }
 
-static void ask_elsewhere(struct request *q, const struct machine_session *s)
+static void ask_elsewhere(struct request *q, const struct page *page,
+                          const struct machine_session *s)
 {
     struct buf path = {0};
-    buf_add_str(&path, "/clients/");
-    text_encode(&path, s->client_id);
-    buf_add_str(&path, "/subscriptions");
+    if (page->limit == 0) {
+        buf_add_str(&path, "/clients/");
+        text_encode(&path, s->client_id);
+        buf_add_str(&path, "/subscriptions");
+    } else {
+        buf_printf(&path, "/subscriptions?page=%llu&limit=%llu",
+                   (unsigned long long)page->page,
+                   (unsigned long long)page->limit);
+        add_text(&path, "clientid", s->client_id);
+        add_text(&path, "node", query_get(&q->query, "node"));
+        add_filter(&path, &q->query);
+    }
     struct ask_what what = {
         .node = s->node, .method = HTTP_GET, .path = buf_bytes(&path)};
     job_ask(q->http, q, &what, elsewhere_told);
@@ -570,74 +539,59 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
     return sub_json(q->http, &s);
 }
 
-/* Keeps the rows of the query's page. Returns its meta, or NULL after
- * answering. */
-static json_t *select_page(struct request *q, struct buf *rows)
+static void reply_own_rows(struct request *q, struct job *j)
 {
-    struct sub_filter filter;
-    struct page page;
-    const char *wrong = sub_filter_parse(&filter, q->http, &q->query);
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-        return NULL;
+    const struct client_subs *c = (struct client_subs *)j;
+    const struct sub_window *w = &c->scan.window;
+    if (c->scan.rows.len > REQUEST_PAGE_BYTES_MAX) {
+        refuse_too_large(q);
+        return;
     }
-    if (!request_page(q, &page)) {
-        return NULL;
-    }
-    struct sub_window window = {.skip = page.skip, .limit = page.limit};
-    struct reader in = reader_of(buf_bytes(rows));
-    struct buf selected = {0};
-    struct sub s;
-    for (const uint8_t *start = in.p; sub_next(&in, &s); start = in.p) {
-        if (sub_filter_fits(&filter, &s) && sub_window_offer(&window)) {
-            buf_add(&selected, start, (size_t)(in.p - start));
-        }
-    }
-    buf_close(rows);
-    *rows = selected;
-    return page_meta(&page, window.matched, window.hasnext);
-}
-
-/* Like reply_rows(), for the rows that this node has collected. */
-static void reply_own_rows(struct request *q, struct client_subs *c)
-{
-    bool is_paged = q->parameters.count == 0;
-    json_t *meta = is_paged ? select_page(q, &c->rows) : NULL;
-    if (!is_paged || meta != NULL) {
-        list_reply(q, &c->found.job, meta, buf_bytes(&c->rows), next_row);
-    }
+    json_t *meta =
+        c->page.limit > 0 ? page_meta(&c->page, w->matched, w->hasnext) : NULL;
+    list_reply(q, j, meta, buf_bytes(&c->scan.rows), next_row);
 }
 
 static void client_subs_done(struct request *q, struct job *j)
 {
     struct client_subs *c = (struct client_subs *)j;
     struct machine_session s;
-    if (!client_row(&c->found, &s)) {
-        if (q->parameters.count > 0) {
-            client_not_found(q);
-        } else {
-            reply_rows(q, json_array());
-        }
-        return;
-    }
-    bool elsewhere = s.online && s.node != http_self(q->http);
-    if (c->rows.len > REQUEST_PAGE_BYTES_MAX) {
-        refuse_too_large(q);
-    } else if (!s.durable && !c->plain && client_is_here(q->http, &s)) {
-        ask_plain(q, c, &s);
-    } else if (!s.durable && elsewhere && q->client != NULL) {
-        ask_elsewhere(q, &s);
+    bool found = client_row(&c->found, &s);
+    bool has_plain = found && !s.durable;
+    if (!found && c->page.limit == 0) {
+        client_not_found(q);
+    } else if (has_plain && client_is_here(q->http, &s)) {
+        job_worker(q->http, q, EXCHANGE_CONN_WORKER(s.conn), j, plain_run,
+                   reply_own_rows);
+    } else if (has_plain && s.online && s.node != http_self(q->http) &&
+               q->client != NULL) {
+        ask_elsewhere(q, &c->page, &s);
     } else {
-        reply_own_rows(q, c);
+        reply_own_rows(q, j);
     }
 }
 
 static void client_subscriptions(struct request *q, struct bytes client_id)
 {
-    struct client_subs *c = mem_zalloc(1, sizeof *c);
-    buf_add(&c->found.client_id, client_id.p, client_id.len);
-    c->found.job.drop = client_subs_drop;
-    job_cluster(q->http, q, &c->found.job, client_subs_run, client_subs_done);
+    struct client_subs c = {.found.job.drop = client_subs_drop,
+                            .scan.self = http_self(q->http),
+                            .scan.window = {.limit = UINT64_MAX}};
+    if (q->parameters.count == 0) {
+        const char *wrong =
+            sub_filter_parse(&c.scan.filter, q->http, &q->query);
+        if (wrong != NULL) {
+            request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+            return;
+        }
+        if (!request_page(q, &c.page)) {
+            return;
+        }
+        c.scan.window = (struct sub_window){
+            .skip = c.page.skip, .limit = c.page.limit, .count_all = true};
+    }
+    buf_add(&c.found.client_id, client_id.p, client_id.len);
+    job_cluster(q->http, q, mem_dup(&c, sizeof c), client_subs_run,
+                client_subs_done);
 }
 
 void api_clients_subscriptions(struct request *q)

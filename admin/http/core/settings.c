@@ -84,17 +84,22 @@ void settings_list(struct http *h, struct request *q, struct bytes begin,
     job_cluster(h, q, &r->job, rows_run, done);
 }
 
-/* A page is read in slices, because all names are counted. */
+/* A page is read in slices, because a search counts all its matches. */
 struct page_job {
     struct setting_rows found; /* its name is where the next slice begins */
     setting_row_fn *row;
     struct time_slice slice;
     bool more;
+    bool searches;
+    uint64_t total; /* unless it searches */
 };
 
 static bool add_page_row(void *ctx, struct bytes setting, struct bytes value)
 {
     struct page_job *p = ctx;
+    if (!p->searches && !is_on_page(&p->found)) {
+        return false;
+    }
     p->more = time_slice_is_over(p->slice);
     if (p->more) {
         buf_clear(&p->found.name);
@@ -108,6 +113,14 @@ static void page_run(void *owner, struct job *j)
     struct page_job *p = (struct page_job *)j;
     struct bytes begin = buf_bytes(&p->found.begin);
     struct bytes from = p->more ? buf_bytes(&p->found.name) : begin;
+    if (!p->more && !p->searches) {
+        p->total = machine_settings_seek(replica_machine(owner), begin,
+                                         p->found.page.skip, &from);
+        if (p->found.page.skip >= p->total) {
+            return;
+        }
+        p->found.matched = p->found.page.skip;
+    }
     p->slice = time_slice_begin();
     p->more = false;
     machine_settings_list_from(replica_machine(owner), begin, from,
@@ -132,8 +145,9 @@ static void page_done(struct request *q, struct job *j)
         job_cluster_again(j);
     } else {
         const struct setting_rows *r = &p->found;
-        bool more = r->matched > r->page.skip + r->page.limit;
-        list_reply(q, j, page_meta(&r->page, r->matched, more),
+        uint64_t count = p->searches ? r->matched : p->total;
+        bool more = count > r->page.skip + r->page.limit;
+        list_reply(q, j, page_meta(&r->page, count, more),
                    buf_bytes(&r->rows), next_row);
     }
 }
@@ -151,6 +165,7 @@ void settings_page(struct request *q, struct bytes begin, const char *like,
         r->page = page;
         r->filter = filter;
         r->like = query_get(&q->query, like);
+        p->searches = filter != NULL || r->like.len > 0;
         job_cluster(q->http, q, &r->job, page_run, page_done);
     }
 }

@@ -163,7 +163,8 @@ struct delayed_job {
     struct delayed_walk walk;
     const struct machine *machine; /* during a walk */
     struct page page;
-    uint64_t seen, total, now_ms;
+    uint64_t seen; /* matches from the page's first on */
+    uint64_t total, now_ms;
     uint64_t count_until_ms; /* see counting.h */
     bool hasnext;
     struct pair last; /* of the page */
@@ -193,14 +194,12 @@ static bool look_at(void *ctx, const struct delayed_view *v)
 {
     struct delayed_job *d = ctx;
     d->seen++;
-    if (d->seen > d->page.skip + d->page.limit) {
+    if (d->seen > d->page.limit) {
         d->hasnext = true;
         return d->count_until_ms != 0;
     }
     d->last = (struct pair){.high = v->due_ms, .low = v->id};
-    if (d->seen > d->page.skip) {
-        row_put(&d->rows, d->machine, v, payload_preview(v->message.payload));
-    }
+    row_put(&d->rows, d->machine, v, payload_preview(v->message.payload));
     return true;
 }
 
@@ -220,8 +219,8 @@ static json_t *cursor_of(const struct delayed_job *d)
     if (d->hasnext) {
         return delayed_cursor_json(d->last, 0);
     }
-    uint64_t skip = d->page.skip > d->seen ? d->page.skip - d->seen : 0;
-    return d->walk.more ? delayed_cursor_json(d->walk.after, skip) : NULL;
+    return d->walk.more ? delayed_cursor_json(d->walk.after, d->walk.skip)
+                        : NULL;
 }
 
 static json_t *next_row(struct request *q, struct job *j, struct reader *in)
@@ -247,7 +246,7 @@ static void list_done(struct request *q, struct job *j)
     uint64_t count =
         delayed_filter_any(&d->walk.filter) ? PAGE_COUNT_UNKNOWN : d->total;
     if (d->count_until_ms != 0 && !d->walk.more) {
-        count = d->seen;
+        count = d->page.skip - d->walk.skip + d->seen;
     }
     json_t *meta = page_meta(&d->page, count, d->hasnext || d->walk.more);
     json_t *cursor = cursor_of(d);
@@ -271,6 +270,7 @@ void api_delayed_list_messages(struct request *q)
             d->page.skip = filter.cursor.skip;
         }
         delayed_walk_init(&d->walk, &filter);
+        d->walk.skip = d->page.skip;
         d->walk.visit = look_at;
         d->walk.ctx = d;
         job_cluster(q->http, q, &d->job, list_run, list_done);

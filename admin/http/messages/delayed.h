@@ -38,6 +38,7 @@ struct delayed_walk {
     struct delayed_filter filter;
     delayed_visit_fn *visit;
     void *ctx;
+    uint64_t skip;     /* so many that fit are passed over first */
     struct pair after; /* the last one looked at */
     bool more;
     struct delayed_pattern pattern; /* mask 0: the walk has not begun */

@@ -8,6 +8,7 @@
 #include "admin/http/walk/slice.h"
 #include "base/clock.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/delayed_timeline.h"
 
 /* Left of a request's time for the last slice and the answer. */
 #define LATE_MS 2000u
@@ -73,11 +74,16 @@ bool delayed_filter_parse(struct request *q, struct delayed_filter *out)
     return true;
 }
 
-bool delayed_filter_any(const struct delayed_filter *f)
+static bool reads_messages(const struct delayed_filter *f)
 {
     return f->topic.p != NULL || f->client_id.p != NULL ||
-           f->username.p != NULL || f->name.p != NULL || f->from_ms != 0 ||
-           f->to_ms != UINT64_MAX || f->scope != NULL || f->name_part.len > 0;
+           f->username.p != NULL || f->name.p != NULL || f->scope != NULL ||
+           f->name_part.len > 0;
+}
+
+bool delayed_filter_any(const struct delayed_filter *f)
+{
+    return reads_messages(f) || f->from_ms != 0 || f->to_ms != UINT64_MAX;
 }
 
 static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
@@ -113,7 +119,14 @@ static bool offer(struct delayed_walk *w, const struct delayed *all,
         return false;
     }
     w->after = (struct pair){.high = v.due_ms, .low = id};
-    return !fits(&w->filter, &v) || w->visit(w->ctx, &v);
+    if (!fits(&w->filter, &v)) {
+        return true;
+    }
+    if (w->skip > 0) {
+        w->skip--;
+        return true;
+    }
+    return w->visit(w->ctx, &v);
 }
 
 static bool step_by_id(struct delayed_walk *w, struct delayed *all)
@@ -189,8 +202,23 @@ static bool step_by_due(struct delayed_walk *w, struct delayed *all)
     return true;
 }
 
+static uint64_t skip_unread(struct delayed_walk *w, struct delayed *all)
+{
+    if (w->mode == WALK_BY_ID) {
+        return delayed_ids_skip(delayed_ids(all), &w->after.low, w->skip);
+    }
+    return delayed_timeline_skip(all, &w->after, w->filter.to_ms, w->skip);
+}
+
 static bool step(struct delayed_walk *w, struct delayed *all)
 {
+    if (w->skip > 0 && !reads_messages(&w->filter)) {
+        uint64_t passed = skip_unread(w, all);
+        w->skip -= passed;
+        if (passed > 0) {
+            return true;
+        }
+    }
     if (w->mode == WALK_BY_ID) {
         return step_by_id(w, all);
     }

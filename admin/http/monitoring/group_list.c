@@ -7,6 +7,9 @@
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/walk/search.h"
 #include "base/mem.h"
+#include "base/saturating.h"
+#include "broker/mqtt/stream_filter.h"
+#include "broker/state/ground/groups/by_name.h"
 
 #include <stdlib.h>
 
@@ -42,10 +45,11 @@ struct listing {
     enum sort sort;
     struct buf name; /* scratch */
     size_t total;
-    struct match *matches; /* all of them, unless the order is by name */
-    size_t match_cap;
-    uint64_t next;   /* the match to read next */
-    struct buf rows; /* group_row_put(), stored dead letters, id */
+    struct match *matches; /* a part of the list, in its order */
+    size_t match_count, match_cap;
+    size_t next, end; /* of those, the ones that are still to be read */
+    uint64_t rank;    /* of the page's first group, among all groups */
+    struct buf rows;  /* group_row_put(), stored dead letters, id */
 };
 
 static void listing_drop(struct job *j)
@@ -56,11 +60,9 @@ static void listing_drop(struct job *j)
     mem_free(l->matches);
 }
 
-static bool is_on_page(const struct listing *l, uint64_t position)
+static bool has_unread(const struct listing *l)
 {
-    return position >= l->page.skip && position < l->total &&
-           position - l->page.skip < l->page.limit &&
-           l->rows.len <= REQUEST_PAGE_BYTES_MAX;
+    return l->next < l->end && l->rows.len <= REQUEST_PAGE_BYTES_MAX;
 }
 
 /* ---- on the cluster thread */
@@ -112,22 +114,58 @@ static bool matches(struct listing *l, const struct group *g)
     return search_finds(l->like, buf_bytes(&l->name));
 }
 
+static void add_match(struct listing *l, const struct group *g)
+{
+    size_t at = l->match_count++;
+    l->matches =
+        mem_grow(l->matches, &l->match_cap, l->match_count, sizeof *l->matches);
+    l->matches[at] = (struct match){g->row.key, score_of(l, g), at};
+}
+
 /* The groups of streams are in GET /streams. */
 static void visit(struct group_walk *w, struct group *g)
 {
     struct listing *l = (struct listing *)w;
-    if (g->policy.stream || !matches(l, g)) {
-        return;
+    if (!g->policy.stream && matches(l, g)) {
+        add_match(l, g);
     }
-    size_t position = l->total++;
-    if (l->sort != BY_NAME) {
-        l->matches =
-            mem_grow(l->matches, &l->match_cap, l->total, sizeof *l->matches);
-        l->matches[position] =
-            (struct match){g->row.key, score_of(l, g), position};
-    } else if (is_on_page(l, position)) {
-        put_row(l, w->machine, g);
+}
+
+static bool pass_stream(void *ctx, struct group *g)
+{
+    struct listing *l = ctx;
+    struct reader name = reader_of(g->name);
+    if (g->policy.stream) {
+        l->total--;
+        l->rank += groups_rank(machine_groups(l->walk.machine), g) <= l->rank;
     }
+    return bytes_equal_str(reader_bytes(&name, sizeof STREAM_GROUP_PREFIX - 1),
+                           STREAM_GROUP_PREFIX);
+}
+
+static bool add_to_page(void *ctx, struct group *g)
+{
+    struct listing *l = ctx;
+    visit(&l->walk, g);
+    return l->match_count < l->page.limit;
+}
+
+/* A page of all groups by name needs no walk. */
+static void seek_run(void *owner, struct job *j)
+{
+    struct listing *l = (struct listing *)j;
+    l->walk.machine = replica_machine(owner);
+    l->walk.now_ms = replica_now_ms(owner);
+    const struct groups *gs = machine_groups(l->walk.machine);
+    l->total = groups_count(gs);
+    l->rank = l->page.skip;
+    groups_list_from(gs, bytes_str(STREAM_GROUP_PREFIX), (struct bytes){0},
+                     pass_stream, l);
+    const struct group *first = groups_at_rank(gs, l->rank);
+    if (first != NULL) {
+        groups_list_from(gs, first->name, first->filter, add_to_page, l);
+    }
+    l->end = l->match_count;
 }
 
 /* A group may have ended, or left the caller's tenant, since the walk. */
@@ -136,7 +174,7 @@ static void read_run(void *owner, struct job *j)
     struct listing *l = (struct listing *)j;
     struct machine *m = replica_machine(owner);
     const struct time_slice slice = time_slice_begin();
-    while (is_on_page(l, l->next) && !time_slice_is_over(slice)) {
+    while (has_unread(l) && !time_slice_is_over(slice)) {
         const struct group *g =
             groups_get(machine_groups(m), l->matches[l->next++].id);
         if (g != NULL &&
@@ -173,9 +211,8 @@ static void reply(struct request *q, struct job *j)
 
 static void read_done(struct request *q, struct job *j)
 {
-    const struct listing *l = (const struct listing *)j;
-    if (is_on_page(l, l->next)) {
-        job_cluster_again(j);
+    if (has_unread((const struct listing *)j)) {
+        job_cluster(q->http, q, j, read_run, read_done);
     } else {
         reply(q, j);
     }
@@ -194,10 +231,7 @@ static int highest_first(const void *left, const void *right)
 static void walk_done(struct request *q, struct job *j)
 {
     struct listing *l = (struct listing *)j;
-    if (l->matches == NULL) {
-        reply(q, j);
-        return;
-    }
+    l->total = l->match_count;
     bool by_rate = l->sort == BY_RECEIVED || l->sort == BY_FINISHED;
     for (size_t i = 0; by_rate && i < l->total; i++) {
         const struct group_rates rates =
@@ -205,9 +239,12 @@ static void walk_done(struct request *q, struct job *j)
         l->matches[i].score =
             l->sort == BY_RECEIVED ? rates.received : rates.finished;
     }
-    qsort(l->matches, l->total, sizeof *l->matches, highest_first);
+    if (l->sort != BY_NAME && l->total > 0) {
+        qsort(l->matches, l->total, sizeof *l->matches, highest_first);
+    }
     l->next = l->page.skip;
-    job_cluster(q->http, q, j, read_run, read_done);
+    l->end = min_u64(l->total, l->page.skip + l->page.limit);
+    read_done(q, j);
 }
 
 void api_groups_list(struct request *q)
@@ -226,5 +263,10 @@ void api_groups_list(struct request *q)
             l->sort = s;
         }
     }
-    group_walk_start(q->http, q, &l->walk, &steps);
+    if (l->sort == BY_NAME && l->like.len == 0 && q->scope == NULL) {
+        l->walk.job.drop = listing_drop;
+        job_cluster(q->http, q, &l->walk.job, seek_run, read_done);
+    } else {
+        group_walk_start(q->http, q, &l->walk, &steps);
+    }
 }

@@ -134,20 +134,22 @@ void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
     }
 }
 
-void session_subscriptions(const struct session *s,
-                           void (*fn)(void *ctx,
+void session_subscriptions(const struct session *s, uint64_t skip,
+                           bool (*fn)(void *ctx,
                                       const struct exchange_filter *f),
                            void *ctx)
 {
-    for (uint32_t i = 0; i < s->subscriptions.count; i++) {
+    for (uint64_t i = skip; i < s->subscriptions.count; i++) {
         struct exchange_filter f = {.existed = true};
-        const struct router_receiver *o =
-            router_subscription(s->host->router, &s->subscriptions, i, &f.full);
+        const struct router_receiver *o = router_subscription(
+            s->host->router, &s->subscriptions, (uint32_t)i, &f.full);
         f.qos = o->qos;
         f.no_local = o->no_local;
         f.retain_as_published = o->retain_as_published;
         f.retain_handling = o->retain_handling;
         f.subscription_id = o->subscription_id;
-        fn(ctx, &f);
+        if (!fn(ctx, &f)) {
+            return;
+        }
     }
 }

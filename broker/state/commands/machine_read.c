@@ -7,6 +7,7 @@
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
+#include "broker/state/model/session_users.h"
 #include "broker/state/model/settings_private.h"
 
 static void session_fill(const struct machine *m, const struct session *s,
@@ -115,11 +116,41 @@ void machine_sessions_list(const struct machine *m, uint64_t after,
     }
 }
 
+void machine_user_sessions_list(const struct machine *m, struct bytes username,
+                                uint64_t after, uint64_t skip,
+                                bool (*fn)(void *ctx,
+                                           const struct machine_session *s),
+                                void *ctx)
+{
+    const struct pairs *index = &m->sessions.by_user;
+    const struct pair from =
+        session_users_key(username, after + (after < UINT64_MAX));
+    struct pairs_pos pos = pairs_skip(index, pairs_seek(index, from), skip);
+    const struct pair *entry = NULL;
+    while ((entry = pairs_at(index, pos)) != NULL && entry->high == from.high) {
+        struct machine_session out;
+        session_fill(m, session_by_id(m, entry->low), &out);
+        if (!fn(ctx, &out)) {
+            return;
+        }
+        pos = pairs_next(index, pos);
+    }
+}
+
+uint64_t machine_user_sessions_count(const struct machine *m,
+                                     struct bytes username)
+{
+    return pairs_between(&m->sessions.by_user, session_users_key(username, 0),
+                         session_users_key(username, UINT64_MAX));
+}
+
 typedef bool subscription_fn(void *ctx, const struct machine_subscription *s);
 
-static bool list_plain(const struct session *s, subscription_fn *fn, void *ctx)
+static bool list_plain(const struct session *s, const struct list *from,
+                       subscription_fn *fn, void *ctx)
 {
-    LIST_FOREACH_LINK (it, &s->durable->subscriptions) {
+    for (const struct list *it = from; it != &s->durable->subscriptions;
+         it = it->next) {
         const struct subscription *sub =
             container_of(it, const struct subscription, link);
         const struct machine_subscription out = {
@@ -139,13 +170,15 @@ static bool list_plain(const struct session *s, subscription_fn *fn, void *ctx)
     return true;
 }
 
-static void list_shared(const struct session *s, subscription_fn *fn, void *ctx)
+static void list_shared(const struct session *s, uint64_t skip,
+                        subscription_fn *fn, void *ctx)
 {
     struct buf full = {0};
     LIST_FOREACH_LINK (it, &s->memberships) {
         const struct group_member *gm =
             container_of(it, const struct group_member, session_link);
-        if (gm->leaving) {
+        if (gm->leaving || skip > 0) {
+            skip -= !gm->leaving;
             continue;
         }
         buf_clear(&full);
@@ -172,10 +205,38 @@ void machine_subscriptions_list(
 {
     const struct session *s = session_by_id(m, session);
     if (s == NULL || s->ended ||
-        (s->durable != NULL && !list_plain(s, fn, ctx))) {
+        (s->durable != NULL &&
+         !list_plain(s, s->durable->subscriptions.next, fn, ctx))) {
         return;
     }
-    list_shared(s, fn, ctx);
+    list_shared(s, 0, fn, ctx);
+}
+
+void machine_subscriptions_list_from(
+    struct machine *m, uint64_t session, uint64_t skip,
+    bool (*fn)(void *ctx, const struct machine_subscription *s), void *ctx)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s == NULL || s->ended) {
+        return;
+    }
+    uint64_t plain = s->durable != NULL ? s->durable->subscription_count : 0;
+    if (skip >= plain) {
+        list_shared(s, skip - plain, fn, ctx);
+    } else if (list_plain(s, &subscription_at(&m->subs, s, skip)->link, fn,
+                          ctx)) {
+        list_shared(s, 0, fn, ctx);
+    }
+}
+
+bool machine_subscriptions_count(const struct machine *m, uint64_t out[2][3])
+{
+    const struct groups_totals totals = groups_totals(m->groups);
+    for (size_t qos = 0; qos < 3; qos++) {
+        out[false][qos] = totals.subscribed[false][qos];
+        out[true][qos] = totals.subscribed[true][qos] + m->subs.by_qos[qos];
+    }
+    return wheel_count(m->garbage) == 0;
 }
 
 void machine_queue_list(const struct machine *m, uint64_t session,

@@ -67,10 +67,27 @@ void machine_sessions_list(const struct machine *m, uint64_t after,
                            bool (*fn)(void *ctx,
                                       const struct machine_session *s),
                            void *ctx);
+/* The same for the clients of one user, whose name is not empty, from an index.
+ * It passes over the first `skip` of them. */
+void machine_user_sessions_list(const struct machine *m, struct bytes username,
+                                uint64_t after, uint64_t skip,
+                                bool (*fn)(void *ctx,
+                                           const struct machine_session *s),
+                                void *ctx);
+uint64_t machine_user_sessions_count(const struct machine *m,
+                                     struct bytes username);
 /* Subscriptions held in the machine (durable sessions; shared ones of all). */
 void machine_subscriptions_list(
     const struct machine *m, uint64_t session,
     bool (*fn)(void *ctx, const struct machine_subscription *s), void *ctx);
+/* The same without the first `skip`. Passing over them is fast if the last call
+ * for this session had the same or a slightly lower number. */
+void machine_subscriptions_list_from(
+    struct machine *m, uint64_t session, uint64_t skip,
+    bool (*fn)(void *ctx, const struct machine_subscription *s), void *ctx);
+/* How many those functions list for all sessions, by `durable` and by QoS.
+ * False while the rows of an ended session are being freed. */
+bool machine_subscriptions_count(const struct machine *m, uint64_t out[2][3]);
 /* The queue of a durable session, in order, behind the number `after` (0: from
  * the start). */
 struct machine_queued {

@@ -9,6 +9,7 @@
 #include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/delayed_names.h"
 #include "broker/state/ground/delayed_sizes.h"
+#include "broker/state/ground/delayed_timeline.h"
 #include "broker/state/ground/delayed_value.h"
 
 #include <assert.h>
@@ -575,24 +576,16 @@ struct delayed_sizes delayed_sizes(const struct delayed *d)
                                   d->names.by_name.count};
 }
 
+struct delayed_timeline delayed_timeline(const struct delayed *d)
+{
+    return (struct delayed_timeline){&d->by_due, &d->held};
+}
+
 struct pair delayed_timeline_next(const struct delayed *d, struct pair after)
 {
     struct pair held = pair_after(&d->held, after);
     struct pair upcoming = delayed_upcoming(d, after);
     return pair_before(held, upcoming) ? held : upcoming;
-}
-
-uint64_t delayed_next(const struct delayed *d)
-{
-    return delayed_timeline_next(d, (struct pair){0}).high;
-}
-
-uint64_t delayed_last(const struct delayed *d)
-{
-    const struct pair *last = pairs_last(&d->by_due);
-    const struct pair *held = pairs_last(&d->held);
-    uint64_t due_ms = last == NULL ? 0 : last->high;
-    return held != NULL && held->high > due_ms ? held->high : due_ms;
 }
 
 bool delayed_get(const struct delayed *d, uint64_t id, struct delayed_view *out)

@@ -171,6 +171,28 @@ enum delayed_search delayed_ids_search(struct delayed_ids *ids,
     return search_all(ids, pattern, cursor);
 }
 
+uint64_t delayed_ids_skip(const struct delayed_ids *ids, uint64_t *cursor,
+                          uint64_t max)
+{
+    if (*cursor == UINT64_MAX) {
+        return 0;
+    }
+    struct pairs_pos pos = seek(ids, *cursor + 1);
+    const struct pair *run = NULL;
+    size_t count = 0;
+    uint64_t passed = 0;
+    for (size_t n = 0; n < SCAN_BLOCKS && passed < max &&
+                       (run = pairs_run(&ids->all, &pos, &count)) != NULL;
+         n++) {
+        size_t i = 0;
+        for (; i < count && passed < max; i++) {
+            passed += run[i].low != DELAYED_GONE;
+        }
+        *cursor = run[i - 1].high;
+    }
+    return passed;
+}
+
 bool delayed_ids_step(struct delayed_ids *ids)
 {
     size_t slice = ids->topic_scans * INDEX_PER_SCAN;

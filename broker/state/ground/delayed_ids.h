@@ -60,6 +60,11 @@ enum delayed_search delayed_ids_search(struct delayed_ids *ids,
                                        struct delayed_pattern pattern,
                                        uint64_t *cursor);
 
+/* Advances *cursor over at most `max` ids, and returns their number. It returns
+ * after about 0.1 ms, so that may be fewer, or none, before the end. */
+uint64_t delayed_ids_skip(const struct delayed_ids *ids, uint64_t *cursor,
+                          uint64_t max);
+
 /* Builds a slice of the index by topic. Returns true if more is to be done. */
 bool delayed_ids_step(struct delayed_ids *ids);
 

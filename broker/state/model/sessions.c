@@ -10,6 +10,7 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/session_row.h"
+#include "broker/state/model/session_users.h"
 
 #include <assert.h>
 #include <string.h>
@@ -203,7 +204,9 @@ void session_set(struct machine *m, struct session *s,
                             [SESSION_USERNAME] = o->username,
                             [SESSION_PEER] = o->peer,
                             [SESSION_LISTENER] = o->listener};
+    session_users_remove(&m->sessions, s);
     texts_set(s, texts);
+    session_users_add(&m->sessions, s);
     s->clean_start = o->clean_start;
     s->external_login = o->external_login && machine_level(m) >= OWNERS_LEVEL;
     s->name_checked =
@@ -422,6 +425,7 @@ void session_remove(struct machine *m, struct session *s)
     session_unschedule(m, s);
     session_touch(m, s);
     name_remove(m, s);
+    session_users_remove(&m->sessions, s);
     s->ended = true;
     uint64_t id = s->row.key;
     pending_free(s);
@@ -450,6 +454,7 @@ void sessions_close(struct machine *m)
     }
     u64map_close(&m->sessions.by_id);
     hashmap_close(&m->sessions.by_name);
+    pairs_close(&m->sessions.by_user);
 }
 
 /* ---- inbound QoS 2 */
@@ -735,6 +740,7 @@ static int session_link(struct machine *m, struct session *s, unsigned flags)
         }
         name_add(m, s);
     }
+    session_users_add(&m->sessions, s);
     if (s->node != 0) {
         m->sessions.online++;
     } else if (s->durable == NULL) {

@@ -12,6 +12,7 @@
 #include "base/list.h"
 #include "base/wheel.h"
 #include "broker/state/ground/command.h"
+#include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/queue.h"
 #include "broker/state/quota/session_charge.h"
@@ -98,6 +99,7 @@ struct session {
 struct sessions {
     struct u64map by_id;
     struct hashmap by_name;
+    struct pairs by_user;     /* see session_users.h */
     struct list all;          /* logged ones by id, then volatile ones */
     struct list *last_logged; /* where the next logged one goes behind */
     uint64_t count, online, durable;

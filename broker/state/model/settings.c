@@ -83,6 +83,25 @@ void machine_settings_list_from(
     }
 }
 
+static bool name_before_end(const void *element, const void *prefix)
+{
+    const struct setting *s = element;
+    return name_before(s, prefix) ||
+           begins_with(s->name, *(const struct bytes *)prefix);
+}
+
+size_t machine_settings_seek(const struct machine *m, struct bytes prefix,
+                             uint64_t rank, struct bytes *name)
+{
+    const struct ordered *all = &m->settings;
+    size_t first = ordered_rank(all, ordered_seek(all, name_before, &prefix));
+    size_t end = ordered_rank(all, ordered_seek(all, name_before_end, &prefix));
+    if (rank < end - first) {
+        *name = ((const struct setting *)ordered_nth(all, first + rank))->name;
+    }
+    return end - first;
+}
+
 /* ---- the limits among them */
 
 static uint64_t decimal(struct bytes text)

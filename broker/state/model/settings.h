@@ -27,6 +27,10 @@ void machine_settings_list(const struct machine *m, struct bytes prefix,
 void machine_settings_list_from(
     const struct machine *m, struct bytes prefix, struct bytes from,
     bool (*fn)(void *ctx, struct bytes name, struct bytes value), void *ctx);
+/* How many names begin with `prefix`. Sets *name to a view of the one that has
+ * `rank` of them before it, if there is one. */
+size_t machine_settings_seek(const struct machine *m, struct bytes prefix,
+                             uint64_t rank, struct bytes *name);
 
 /* The stored form of a setting, a row of ROW_SETTING. The views point into
  * `row`. False if it is malformed. */

@@ -159,6 +159,43 @@ struct subscription *subscription_find(const struct filter *f,
     return sub != NULL && sub->session == s ? sub : NULL;
 }
 
+static struct subscription_mark *mark_of(struct subs *subs,
+                                         const struct session *s)
+{
+    return &subs->marks[s->row.key % SUBSCRIPTION_MARKS];
+}
+
+const struct subscription *subscription_at(struct subs *subs,
+                                           const struct session *s,
+                                           uint64_t rank)
+{
+    assert(rank < s->durable->subscription_count);
+    struct subscription_mark *mark = mark_of(subs, s);
+    bool resumes =
+        mark->sub != NULL && mark->sub->session == s && mark->rank <= rank;
+    const struct list *it =
+        resumes ? &mark->sub->link : s->durable->subscriptions.next;
+    for (uint64_t at = resumes ? mark->rank : 0; at < rank; at++) {
+        it = it->next;
+    }
+    const struct subscription *found =
+        container_of(it, const struct subscription, link);
+    if (rank > 0) { /* a walk over all sessions leaves the marks alone */
+        *mark = (struct subscription_mark){found, rank};
+    }
+    return found;
+}
+
+static void mark_note_removal(struct subs *subs, const struct subscription *sub)
+{
+    struct subscription_mark *mark = mark_of(subs, sub->session);
+    if (mark->sub == sub) {
+        mark->sub = NULL;
+    } else if (mark->sub != NULL && mark->sub->session == sub->session) {
+        mark->rank -= sub->row.key < mark->sub->row.key;
+    }
+}
+
 /* Into the filter's set and the end of the session's list. */
 static struct subscription *
 subscription_enter(struct machine *m, struct session *s, struct filter *f)
@@ -172,12 +209,16 @@ subscription_enter(struct machine *m, struct session *s, struct filter *f)
     s->durable->subscription_bytes += subscription_price(filter_text(f));
     machine_recharge(m, s);
     m->subs.subscriptions++;
+    m->subs.by_qos[0]++;
     return sub;
 }
 
-static void options_set(struct subscription *sub,
+static void options_set(struct subs *subs, struct subscription *sub,
                         const struct command_filter *o)
 {
+    assert(o->qos <= 2);
+    subs->by_qos[sub->qos]--;
+    subs->by_qos[o->qos]++;
     sub->filter->durable += (uint32_t)(o->qos > 0) - (uint32_t)(sub->qos > 0);
     sub->qos = o->qos;
     sub->no_local = o->no_local;
@@ -193,7 +234,7 @@ struct subscription *subscription_create(struct machine *m, struct session *s,
 {
     struct subscription *sub = subscription_enter(m, s, f);
     rows_add(m->rows, &sub->row, ROW_SUBSCRIPTION, machine_new_id(m));
-    options_set(sub, options);
+    options_set(&m->subs, sub, options);
     filter_changed(m, f);
     return sub;
 }
@@ -202,7 +243,7 @@ void subscription_update(struct machine *m, struct subscription *sub,
                          const struct command_filter *options)
 {
     rows_touch(m->rows, &sub->row);
-    options_set(sub, options);
+    options_set(&m->subs, sub, options);
     filter_changed(m, sub->filter);
 }
 
@@ -212,6 +253,7 @@ void subscription_remove(struct machine *m, struct subscription *sub)
     if (f->oldest_id == sub->row.key) {
         f->oldest_id = 0;
     }
+    mark_note_removal(&m->subs, sub);
     rows_remove(m->rows, &sub->row);
     if (sub->replay != NULL) {
         replay_free(sub->replay);
@@ -226,6 +268,7 @@ void subscription_remove(struct machine *m, struct subscription *sub)
         subscription_price(filter_text(f));
     machine_recharge(m, sub->session);
     m->subs.subscriptions--;
+    m->subs.by_qos[sub->qos]--;
     mem_free(sub);
     filter_changed(m, f);
 }
@@ -414,7 +457,7 @@ static int subscription_take(struct machine *m, struct subscription *sub,
     if (options.qos > 2 || options.retain_handling > 2) {
         return ERR_CORRUPT;
     }
-    options_set(sub, &options);
+    options_set(&m->subs, sub, &options);
     return 0;
 }
 

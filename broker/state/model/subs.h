@@ -61,10 +61,20 @@ struct interest {
     uint64_t node, incarnation;
 };
 
+/* Where a listing of one session's subscriptions has paused. */
+struct subscription_mark {
+    const struct subscription *sub; /* NULL: none */
+    uint64_t rank;                  /* in its session's list */
+};
+#define SUBSCRIPTION_MARKS 16u
+
 struct subs {
     struct filter_index *index;
     uint64_t subscriptions; /* of durable sessions */
+    uint64_t by_qos[3];     /* of those */
     uint64_t routes;        /* filters with a route told */
+    /* By session id, modulo their number. Not replicated. */
+    struct subscription_mark marks[SUBSCRIPTION_MARKS];
 };
 
 void subs_init(struct subs *subs);
@@ -93,6 +103,11 @@ uint64_t filter_oldest_id(struct filter *f);
 struct ordered_pos subscription_seek(const struct filter *f, uint64_t session);
 struct subscription *subscription_find(const struct filter *f,
                                        const struct session *s);
+/* The one with `rank` others before it in the list of a durable session, which
+ * must have it. The search begins where the last one for that session ended. */
+const struct subscription *subscription_at(struct subs *subs,
+                                           const struct session *s,
+                                           uint64_t rank);
 struct subscription *subscription_create(struct machine *m, struct session *s,
                                          struct filter *f,
                                          const struct command_filter *options);

@@ -303,12 +303,13 @@ Test(subscribe, large_subscribes_of_many_clients_are_held)
     rig.manual = false;
 }
 
-static void note(void *ctx, const struct exchange_filter *f)
+static bool note(void *ctx, const struct exchange_filter *f)
 {
     cr_assert(bytes_equal_str(f->full, "a/#"));
     cr_assert_eq(f->qos, 1);
     cr_assert_eq(f->subscription_id, 9);
     ++*(int *)ctx;
+    return true;
 }
 
 Test(subscribe, subscriptions_can_be_listed)
@@ -317,7 +318,8 @@ Test(subscribe, subscriptions_can_be_listed)
     subscribe_full(
         c, &(struct packet_filter){.filter = bytes_str("a/#"), .qos = 1}, 9);
     int n = 0;
-    session_subscriptions(c->s, note, &n);
+    session_subscriptions(c->s, 0, note, &n);
+    session_subscriptions(c->s, 1, note, &n);
     cr_assert_eq(n, 1);
 }
 

@@ -1,10 +1,13 @@
 /* Recounts the totals that the limits are compared with. */
 #include "tests/support/invariants/checks.h"
 
+#include "broker/mqtt/bridge_names.h"
+#include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
+#include "broker/state/model/session_users.h"
 
 /* ---- sessions */
 
@@ -57,6 +60,37 @@ static const char *check_session(const struct session *s)
     return check_queue(&s->durable->queue);
 }
 
+static bool count_subscription(void *ctx, const struct machine_subscription *s)
+{
+    ((uint64_t *)ctx)[s->qos]++;
+    return true;
+}
+
+/* The indexes that the API's lists count with. */
+static const char *check_list_counts(const struct machine *m)
+{
+    uint64_t listed[2][3] = {0};
+    uint64_t users = 0;
+    LIST_FOREACH_LINK (it, &m->sessions.all) {
+        const struct session *s = container_of(it, struct session, all);
+        const struct bytes user = session_text(s, SESSION_USERNAME);
+        machine_subscriptions_list(m, s->row.key, count_subscription,
+                                   listed[s->durable != NULL]);
+        if (!s->ended && user.len > 0 &&
+            !bridge_is_incoming_id(session_text(s, SESSION_CLIENT_ID))) {
+            EXPECT(pairs_between(&m->sessions.by_user,
+                                 session_users_key(user, s->row.key),
+                                 session_users_key(user, s->row.key + 1)) == 1);
+            users++;
+        }
+    }
+    EXPECT(m->sessions.by_user.count == users);
+    uint64_t counted[2][3];
+    EXPECT(!machine_subscriptions_count(m, counted) ||
+           memcmp(counted, listed, sizeof listed) == 0);
+    return NULL;
+}
+
 static const char *check_sessions(const struct machine *m)
 {
     struct sessions sum = {0};
@@ -83,7 +117,7 @@ static const char *check_sessions(const struct machine *m)
     EXPECT(m->sessions.by_name.count == named);
     EXPECT(m->entries == entries);
     EXPECT(m->subs.subscriptions == subscriptions);
-    return NULL;
+    return check_list_counts(m);
 }
 
 /* ---- how groups are linked to the rest */

@@ -30,6 +30,16 @@ void groups_list_from(const struct groups *gs, struct bytes name,
     }
 }
 
+size_t groups_rank(const struct groups *gs, const struct group *g)
+{
+    return ordered_rank(&gs->sorted, seek(gs, g->name, g->filter));
+}
+
+struct group *groups_at_rank(const struct groups *gs, size_t rank)
+{
+    return rank < gs->sorted.count ? ordered_nth(&gs->sorted, rank) : NULL;
+}
+
 void groups_sorted_add(struct groups *gs, struct group *g)
 {
     ordered_insert(&gs->sorted, seek(gs, g->name, g->filter), g);

@@ -211,7 +211,10 @@ struct group *groups_get(const struct groups *gs, uint64_t id)
 
 struct groups_totals groups_totals(const struct groups *gs)
 {
-    return (struct groups_totals){gs->members.count, gs->leaving};
+    struct groups_totals totals = {.members = gs->members.count,
+                                   .leaving = gs->leaving};
+    memcpy(totals.subscribed, gs->subscribed, sizeof totals.subscribed);
+    return totals;
 }
 
 size_t groups_count(const struct groups *gs)
@@ -505,6 +508,7 @@ void groups_member_link(struct groups *gs, struct group *g,
     g->held += m->held;
     g->leaving += m->leaving;
     gs->leaving += m->leaving;
+    gs->subscribed[m->durable][m->qos] += !m->leaving;
     struct member_key key = {.session = m->session, .group = g};
     hashmap_add(&gs->by_session, &m->node_of, member_hash(&key));
     void *before = u64map_put(&gs->members, m->row.key, m);
@@ -559,8 +563,10 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     bool has_new_qos = m == NULL || m->qos != options->qos;
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);
-        groups_member_set(m, options);
         groups_leaving_end(gs, m);
+        gs->subscribed[m->durable][m->qos]--;
+        groups_member_set(m, options);
+        gs->subscribed[m->durable][m->qos]++;
         groups_member_serves_changed(m);
     } else {
         m = member_new(gs, g, id, options);
@@ -627,6 +633,7 @@ void groups_leave(struct groups *gs, struct group_member *m)
     list_remove(&m->session_link);
     hashmap_remove(&gs->by_session, &m->node_of);
     (void)u64map_remove(&gs->members, m->row.key);
+    gs->subscribed[m->durable][m->qos]--;
     g->member_count--;
     g->online -= m->online;
     gs->held--;

@@ -49,7 +49,8 @@ struct groups {
     struct u64map by_id;
     struct ordered sorted; /* see by_name.h */
     struct u64map members;
-    uint64_t leaving; /* of those */
+    uint64_t leaving;          /* of those */
+    uint64_t subscribed[2][3]; /* see totals.h */
     struct id_index entries;
     struct wheel *members_due;
     struct wheel *groups_due;

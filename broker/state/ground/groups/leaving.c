@@ -15,6 +15,7 @@ void groups_leaving_begin(struct groups *gs, struct group_member *m)
     m->unsubscribed_ms = gs->now_ms;
     m->group->leaving++;
     gs->leaving++;
+    gs->subscribed[m->durable][m->qos]--;
     groups_member_serves_changed(m);
 }
 
@@ -60,6 +61,7 @@ void groups_leaving_end(struct groups *gs, struct group_member *m)
 {
     m->group->leaving -= m->leaving;
     gs->leaving -= m->leaving;
+    gs->subscribed[m->durable][m->qos] += m->leaving;
     m->leaving = false;
     m->unsubscribed_ms = 0;
 }

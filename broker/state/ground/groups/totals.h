@@ -8,7 +8,8 @@ struct groups;
 
 struct groups_totals {
     uint64_t members;
-    uint64_t leaving; /* of those */
+    uint64_t leaving;          /* of those */
+    uint64_t subscribed[2][3]; /* the others, by `durable` and by QoS */
 };
 
 struct groups_totals groups_totals(const struct groups *gs);

@@ -131,6 +131,15 @@ void *ordered_nth(const struct ordered *o, size_t n)
     return o->chunks[chunk]->elements[n];
 }
 
+size_t ordered_rank(const struct ordered *o, struct ordered_pos pos)
+{
+    size_t rank = pos.at;
+    for (size_t chunk = 0; chunk < pos.chunk; chunk++) {
+        rank += o->chunks[chunk]->len;
+    }
+    return rank;
+}
+
 /* ---- changes */
 
 static struct ordered_chunk *chunk_insert(struct ordered *o, size_t at,

@@ -44,6 +44,8 @@ struct ordered_pos ordered_next(const struct ordered *o,
 void *ordered_last(const struct ordered *o);
 /* The element with `n` others before it, n < count. */
 void *ordered_nth(const struct ordered *o, size_t n);
+/* How many elements lie before a position. Looks only at the chunks. */
+size_t ordered_rank(const struct ordered *o, struct ordered_pos pos);
 
 /* Puts an element, not NULL, before what is at `pos`. */
 void ordered_insert(struct ordered *o, struct ordered_pos pos, void *element);

@@ -140,6 +140,20 @@ struct pairs_pos pairs_next(const struct pairs *s, struct pairs_pos pos)
                : (struct pairs_pos){.block = pos.block + 1};
 }
 
+struct pairs_pos pairs_skip(const struct pairs *s, struct pairs_pos pos,
+                            size_t n)
+{
+    for (; pos.block < s->block_count; pos.block++, pos.at = 0) {
+        uint32_t left = s->blocks[pos.block].len - pos.at;
+        if (n < left) {
+            pos.at += (uint32_t)n;
+            break;
+        }
+        n -= left;
+    }
+    return pos;
+}
+
 const struct pair *pairs_run(const struct pairs *s, struct pairs_pos *pos,
                              size_t *count)
 {

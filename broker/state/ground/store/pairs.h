@@ -57,6 +57,9 @@ void pairs_prefetch(struct pairs *s, struct pair p);
 const struct pair *pairs_at(const struct pairs *s, struct pairs_pos pos);
 /* The position behind one that is not the end. */
 struct pairs_pos pairs_next(const struct pairs *s, struct pairs_pos pos);
+/* The position `n` pairs further, or the end. Looks only at the blocks. */
+struct pairs_pos pairs_skip(const struct pairs *s, struct pairs_pos pos,
+                            size_t n);
 /* The `count` adjacent pairs at *pos, which moves past them; NULL at the end.
  */
 const struct pair *pairs_run(const struct pairs *s, struct pairs_pos *pos,

@@ -4,6 +4,9 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "broker/state/ground/delayed.h"
+#include "broker/state/ground/delayed_holds.h"
+#include "broker/state/ground/delayed_ids.h"
+#include "broker/state/ground/delayed_timeline.h"
 
 #include <criterion/criterion.h>
 
@@ -503,5 +506,34 @@ Test(delayed, corrupt_rows_are_refused)
     }
     cr_assert_eq(delayed_load(f->delayed, 6, whole), 0);
     delayed_loaded(f->delayed);
+    fixture_close(f);
+}
+
+Test(delayed, skipping_reads_nothing_and_minds_held_and_removed_messages)
+{
+    struct fixture *f = fixture_open(true);
+    for (uint64_t id = 1; id <= 3000; id++) {
+        add(f, id, 1000000 + id);
+    }
+    forget(f);
+    delayed_remove(f->delayed, 700);
+    delayed_hold(f->delayed, 2000, &(struct delayed_hold){1, 1, {1}});
+    size_t reads = f->reads;
+
+    const struct delayed_ids *ids = delayed_ids(f->delayed);
+    uint64_t id = 0;
+    cr_assert(delayed_ids_skip(ids, &id, 2500) == 2500 && id == 2501);
+    cr_assert(delayed_ids_skip(ids, &id, 2500) == 499 && id == 3000);
+    cr_assert_eq(delayed_ids_skip(ids, &id, 1), 0);
+
+    struct pair at = {0};
+    cr_assert_eq(delayed_timeline_skip(f->delayed, &at, UINT64_MAX, 900), 900);
+    cr_assert_eq(at.low, 901);
+    cr_assert_eq(delayed_timeline_skip(f->delayed, &at, UINT64_MAX, 9000), 1098);
+    cr_assert_eq(delayed_timeline_skip(f->delayed, &at, UINT64_MAX, 9000), 0);
+    at = delayed_timeline_next(f->delayed, at);
+    cr_assert_eq(at.low, 2000);
+    cr_assert_eq(delayed_timeline_skip(f->delayed, &at, 1002600, 9000), 600);
+    cr_assert_eq(f->reads, reads);
     fixture_close(f);
 }
