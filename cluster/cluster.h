@@ -120,8 +120,10 @@ bool cluster_any_busy(const struct cluster *c);
 /* The budget of the whole cluster, as far as this node knows it. Cheap. */
 struct disk_budget cluster_disk_budget(const struct cluster *c);
 /* The worst-case growth in bytes of the rows that no checkpoint has written,
- * and whether one waits for disk space. Cheap: call it in every turn. */
-void cluster_set_unwritten(struct cluster *c, uint64_t growth, bool full);
+ * the bytes that accepted work may still add, and whether a checkpoint waits
+ * for disk space. Cheap: call it in every turn. */
+void cluster_set_unwritten(struct cluster *c, uint64_t growth,
+                           uint64_t promised, bool full);
 /* The pages that backlogs occupy on this node, in percent of their estimate; 0:
  * too few to tell. The leader learns the highest from cluster_stores(). */
 void cluster_set_page_percent(struct cluster *c, uint16_t percent);

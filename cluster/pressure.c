@@ -177,9 +177,11 @@ struct disk_budget cluster_disk_budget(const struct cluster *c)
     return pressure_disk_budget(c->core, c->pressure.usage.state.used);
 }
 
-void cluster_set_unwritten(struct cluster *c, uint64_t growth, bool full)
+void cluster_set_unwritten(struct cluster *c, uint64_t growth,
+                           uint64_t promised, bool full)
 {
     c->pressure.usage.growth = growth;
+    c->pressure.usage.promised = promised;
     c->pressure.state_full = full;
 }
 

@@ -204,7 +204,8 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     uint64_t log_limit = file_limit(&u->log, u, u->contested ? 0 : u->ballast);
     uint64_t log_reserve = min_u64(v.reserve / 2, LOG_RESERVE_MAX);
     uint64_t log_room = saturating_sub(log_limit, u->log.used);
-    uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
+    uint64_t reserved = v.reserve + min_u64(u->promised, v.reserve);
+    uint64_t threshold = reserved + (was_low ? v.reserve / 8 : 0);
     v.low = unpinned_room < threshold || log_limit < log_reserve;
     uint64_t log_space = log_space_alone(u, log_limit);
     v.budget = budget_of(u, v.room, log_space);
@@ -212,7 +213,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     v.log_crowded = saturating_sub(u->log.used, u->pending) > log_limit / 2;
 
     /* Pending entries may all become rows. Only a checkpoint tells. */
-    uint64_t slack = saturating_sub(v.room, v.reserve) + v.reserve / 4;
+    uint64_t slack = saturating_sub(v.room, reserved) + v.reserve / 4;
     v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4 &&
              !log_runs_alone(u, log_space);
     uint64_t growth = max_u64(u->pending, u->growth);

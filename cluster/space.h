@@ -25,10 +25,11 @@ struct space_store {
 struct space_usage {
     uint64_t map_size; /* storage_map_size: the limit of each file */
     struct space_store state, log;
-    uint64_t ballast; /* size of that file; it counts as free space */
-    bool contested;   /* another program would take what the ballast frees */
-    uint64_t pending; /* applied log entries that no checkpoint covers yet */
-    uint64_t growth;  /* what their rows may add to the state, at worst */
+    uint64_t ballast;  /* size of that file; it counts as free space */
+    bool contested;    /* another program would take what the ballast frees */
+    uint64_t pending;  /* applied log entries that no checkpoint covers yet */
+    uint64_t growth;   /* what their rows may add to the state, at worst */
+    uint64_t promised; /* what accepted work may still add by itself */
     uint64_t pinned; /* free pages that a backup or snapshot keeps from reuse */
     uint64_t own;    /* what this node's files take on the state's disk */
     bool receiving;  /* a snapshot is being staged beside the state */
@@ -46,7 +47,7 @@ struct space_verdict {
     uint64_t usable;     /* own files and free space, less the reserve; >= 1 */
     bool log_crowded;    /* those entries take the space that consumers need */
     bool unpin;          /* cancel the backup or snapshot that pins pages */
-    bool low;            /* only the reserve is left: refuse new messages */
+    bool low;            /* the rest is reserved: refuse new messages */
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
     bool wait;           /* publishers wait for that checkpoint */
     bool hold; /* so does the log, or it would take the space for it */

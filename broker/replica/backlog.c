@@ -44,6 +44,8 @@
 /* A round takes at most this part of the disk budget, or else this size. */
 #define ROUND_BUDGET_DIVISOR 8U
 #define ROUND_BYTES_MIN      (DISK_BUDGET_TRICKLE / 2)
+/* A dead letter can take two pages, while another queue still holds its job. */
+#define LETTER_GROWTH 2U
 
 /* The lanes' pages are measured again when they may have changed by this part
  * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
@@ -200,13 +202,20 @@ static void limit_moves(struct replica *r)
     if (awaits_checkpoint) {
         checkpoint_ask(r->checkpoint);
     }
-    bool failures_wait = disk_budget_spare(budget, DISK_DEAD_LETTER) <=
-                         backlog_memory_bytes(r->machine);
+    uint64_t letters = disk_budget_spare(budget, DISK_DEAD_LETTER);
+    /* An ample budget may be any amount larger. */
+    uint64_t promised = budget.bytes < DISK_BUDGET_AMPLE
+                            ? LETTER_GROWTH * backlog_memory_bytes(r->machine)
+                            : 0;
+    bool failures_wait = letters <= promised;
     /* Each queue gets one round before its failures are known. */
-    uint64_t spare = failures_wait ? 0 : saturating_sub(budget.bytes, growth);
+    uint64_t spare = saturating_sub(letters, promised + growth);
     const struct moves limits = {
         .round_bytes = max_u64(spare / ROUND_BUDGET_DIVISOR, ROUND_BYTES_MIN),
+        .head_bytes =
+            max_u64(letters / ROUND_BUDGET_DIVISOR, DISK_BUDGET_TRICKLE),
         .failures_wait = failures_wait,
+        .asides_wait = letters <= promised / LETTER_GROWTH,
         .replays_wait = disk_budget_spare(budget, DISK_REPLAY) == 0,
         .deliveries_wait =
             awaits_checkpoint || disk_budget_spare(budget, DISK_DELIVERY) == 0};

@@ -410,9 +410,11 @@ static void retry_checkpoint(struct replica *r)
 static void pressure_step(struct replica *r)
 {
     retry_checkpoint(r);
+    /* A consumer can turn any job in memory into a dead letter. */
     cluster_set_unwritten(
         r->cluster,
         r->installing ? 0 : rows_growth_bytes(machine_rows(r->machine)),
+        r->installing ? 0 : backlog_memory_bytes(r->machine),
         checkpoint_full(r->checkpoint));
     unsigned load = r->installing ? 0 : replica_backlog_load(r);
     cluster_set_busy(r->cluster, load >= REPLICA_LOAD_BUSY);

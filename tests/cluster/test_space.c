@@ -57,6 +57,17 @@ Test(space, the_state_does_not_flap_at_the_threshold)
     cr_assert(space_assess(&u, true).low);
 }
 
+Test(space, new_messages_leave_room_for_accepted_work)
+{
+    struct space_usage u = disk(9900, 9900 - 300);
+    cr_assert_not(space_assess(&u, false).low);
+    u.promised = MIB(100);
+    cr_assert(space_assess(&u, false).low);
+    u = disk(9900, 9900 - 520);
+    u.promised = MIB(4000);
+    cr_assert_not(space_assess(&u, false).low, "at most one more reserve");
+}
+
 Test(space, the_budget_is_the_room_less_the_growth)
 {
     struct space_usage u = disk(9900, 9900 - 100);

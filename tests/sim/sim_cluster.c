@@ -240,10 +240,12 @@ struct disk_budget cluster_disk_budget(const struct cluster *c)
                                 h != NULL ? h->process.usage.state.used : 0);
 }
 
-void cluster_set_unwritten(struct cluster *c, uint64_t growth, bool full)
+void cluster_set_unwritten(struct cluster *c, uint64_t growth,
+                           uint64_t promised, bool full)
 {
     if (c->node->hardware != NULL) {
         c->node->hardware->process.usage.growth = growth;
+        c->node->hardware->process.usage.promised = promised;
         c->node->hardware->process.usage.state_full = full;
     }
 }

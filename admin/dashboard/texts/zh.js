@@ -228,7 +228,7 @@ export default {
   "memory": "内存",
   "disk": "磁盘",
   "disk.budget": "磁盘预算",
-  "disk.budget.left": "{budget}；降至 {reserve} 时拒绝新消息",
+  "disk.budget.left": "{budget}；最迟在降至 {reserve} 时拒绝新消息",
   "size": "大小",
   "usage": "{used} / {limit}",
   "backlog": "全部积压",

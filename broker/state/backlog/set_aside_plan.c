@@ -5,6 +5,7 @@
 #include "broker/state/backlog/sink_hold.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/side_lanes.h"
 
 /* A retry that is due this soon stays in the head. */
@@ -24,7 +25,8 @@ struct choice {
 static bool is_full(const struct choice *c)
 {
     return c->moved.count >= SET_ASIDE_JOBS_MAX ||
-           c->moved.bytes >= SET_ASIDE_BYTES_MAX;
+           c->moved.bytes >= SET_ASIDE_BYTES_MAX ||
+           c->moved.bytes >= moves_aside_bytes(c->m);
 }
 
 static void count(struct choice *c, const struct group_entry *e)

@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/side_lanes.h"
 
 /* Held messages take at most this part of the head before they move. */
@@ -207,7 +208,7 @@ struct sink_hold_limit sink_hold_limit(const struct machine *m,
 {
     struct head_size size = backlog_group_base_size(m, g);
     return (struct sink_hold_limit){
-        .may_move = admission_may_shelve(m, g),
+        .may_move = admission_may_shelve(m, g) && moves_aside_bytes(m) > 0,
         .has_key_lanes = side_lane_count(g, true) > 0,
         .count = (uint32_t)(size.count / HELD_DIVISOR),
         .bytes = (uint32_t)(size.bytes / HELD_DIVISOR)};

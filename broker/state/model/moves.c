@@ -6,6 +6,8 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 
+#define HEAD_JOBS_MIN 8U
+
 void moves_limit(struct machine *m, struct moves limits)
 {
     m->moves = limits;
@@ -18,10 +20,27 @@ uint64_t moves_round_bytes(const struct machine *m)
     return bytes != 0 ? min_u64(bytes, LANE_READ_BYTES) : LANE_READ_BYTES;
 }
 
+uint64_t moves_aside_bytes(const struct machine *m)
+{
+    if (m->moves.asides_wait) {
+        return 0;
+    }
+    return m->moves.round_bytes != 0 ? m->moves.round_bytes : UINT64_MAX;
+}
+
 static bool only_buries(const struct group *g)
 {
     return !group_is_consumed(g) && g->policy.max_age_s != 0 &&
            g->policy.on_max_age == SHARE_ON_MAX_AGE_DEAD_LETTER;
+}
+
+/* Each job in a head may be copied once more, as a dead letter. So heads shrink
+ * once no job can leave them, but a few blocked jobs hold up no others. */
+static bool has_enough_jobs(const struct machine *m, const struct group *g)
+{
+    const struct head_size head = backlog_group_head(m, g);
+    return m->moves.asides_wait && head.count >= HEAD_JOBS_MIN &&
+           head.bytes >= m->moves.head_bytes;
 }
 
 bool moves_wait(const struct machine *m, const struct lane *lane)
@@ -36,6 +55,7 @@ bool moves_wait(const struct machine *m, const struct lane *lane)
     const struct group *g = groups_get(m->groups, lane->owner);
     /* Deleting or replaying its dead letters releases a failing queue. */
     return m->moves.deliveries_wait ||
+           (lane->kind == LANE_GROUP && has_enough_jobs(m, g)) ||
            (m->moves.failures_wait && only_buries(g)) ||
            (group_awaits_disk(g) && group_letters(m->lanes, g) != NULL);
 }

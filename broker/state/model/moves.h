@@ -16,7 +16,8 @@ struct machine;
 /* Zero-initialised limits nothing. */
 struct moves {
     uint64_t round_bytes; /* one record may exceed it; 0: no limit */
-    bool replays_wait, deliveries_wait;
+    uint64_t head_bytes;  /* of one group, while `asides_wait` */
+    bool asides_wait, replays_wait, deliveries_wait;
     bool failures_wait; /* see group_awaits_disk() */
 };
 
@@ -25,5 +26,8 @@ void moves_limit(struct machine *m, struct moves limits);
 uint64_t moves_round_bytes(const struct machine *m);
 /* Must a refill of this lane, or its replay, wait? */
 bool moves_wait(const struct machine *m, const struct lane *lane);
+/* The bytes of jobs that may move from a head to side lanes at once; 0: none.
+ * That adds to the data if other receivers share their messages. */
+uint64_t moves_aside_bytes(const struct machine *m);
 
 #endif

@@ -118,6 +118,19 @@ Test(moves, a_held_queue_goes_on_when_the_hold_ends)
     cr_assert_eq(read_letters(GROUP), JOBS);
 }
 
+Test(moves, retries_take_little_space_while_failures_wait)
+{
+    fill("declared=true on_reject=retry retry_min_s=600");
+    set_limit("queue_head_max", "100");
+    limit((struct moves){
+        .round_bytes = 1, .failures_wait = true, .asides_wait = true});
+    start_failing_consumer();
+    cr_assert_leq(consumers[0].received, 20);
+    cr_assert_null(the_group()->sides);
+    limit((struct moves){0});
+    cr_assert_geq(consumers[0].received, 100);
+}
+
 Test(moves, a_waiting_replay_loses_no_letter)
 {
     fill("declared=true");
