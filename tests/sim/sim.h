@@ -137,8 +137,8 @@ struct sim_totals {
     uint64_t stream_deliveries, stream_skips; /* of sim_streams */
     uint64_t stream_evictions;
     uint64_t scenes; /* of sim_order */
-    uint64_t refused_payments; /* of sim_shortages */
     uint64_t sets, sets_of_two_groups; /* follow-ups in sim_sets */
+    uint64_t refused_payments, refused_results; /* of sim_shortages */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

@@ -225,6 +225,7 @@ static void totals_print(void)
         {"evicted", t->stream_evictions},
         {"scenes", t->scenes},
         {"refused payments", t->refused_payments},
+        {"refused results", t->refused_results},
         {"follow-ups of job sets", t->sets},
         {"after a queue was deleted or moved", t->sets_of_two_groups},
     };

@@ -355,6 +355,7 @@ struct machine *sim_state_machine(const struct checkpoint *c)
 uint64_t sim_state_freeze(struct checkpoint *c, struct buf *position)
 {
     c->events.position(c->events.ctx, position);
+    c->has_failed |= c->node->cutting; /* it replaces that one */
     return freeze(c);
 }
 

@@ -25,6 +25,12 @@ static uint64_t max(uint64_t a, uint64_t b)
 
 /* ---- space */
 
+/* Pages are not full. */
+static uint64_t in_pages(uint64_t bytes)
+{
+    return bytes / 2 * 3;
+}
+
 static uint64_t free_bytes(const struct hardware *h)
 {
     return saturating_sub(h->spec.disk_size, h->state_blocks + h->log_blocks +
@@ -57,7 +63,7 @@ void hardware_disk_set_aside(struct sim_node *n)
 void hardware_disk_measure(struct sim_node *n, struct space_usage *out)
 {
     struct hardware *h = n->hardware;
-    uint64_t state = n->disk.state.len / 2 * 3; /* pages are not full */
+    uint64_t state = in_pages(n->disk.state.len);
     uint64_t log = n->disk.bytes;
     h->state_file = max(h->state_file, state);
     h->log_file = max(h->log_file, log);
@@ -176,13 +182,13 @@ void hardware_disk_advance(struct sim_node *n)
 }
 
 static void start_write(struct sim_node *n, struct hardware_write *w,
-                        uint64_t bytes)
+                        uint64_t bytes, uint64_t space)
 {
     uint64_t sync_us = n->hardware->spec.sync_us;
     catch_up(n);
     *w = (struct hardware_write){.active = true,
                                  .no_space = true, /* until it is checked */
-                                 .bytes = bytes,
+                                 .bytes = space,
                                  .bytes_left = bytes,
                                  .sync_left_us =
                                      sync_us - sim_below(n->sim, sync_us / 2)};
@@ -197,7 +203,7 @@ void hardware_log_write(struct sim_node *n)
             bytes += n->writes[i].records[k].payload.len;
         }
     }
-    start_write(n, &n->hardware->process.log_write, bytes);
+    start_write(n, &n->hardware->process.log_write, bytes, bytes);
 }
 
 /* ---- checkpoints: the schedule of broker/state/machine/checkpoint.c */
@@ -219,17 +225,21 @@ void hardware_checkpoint_step(struct sim_node *n, uint64_t log_bytes, bool hold)
 {
     struct hardware_process *p = &n->hardware->process;
     struct machine *m = sim_state_machine(n->checkpoint);
-    if (n->cutting || !checkpoint_is_due(n, machine_rows(m), log_bytes) ||
-        hold) {
+    const struct rows *rows = machine_rows(m);
+    bool replaces = n->cutting && p->checkpoint_write.no_space &&
+                    rows_refreeze_shrinks(rows);
+    if (!replaces &&
+        (n->cutting || !checkpoint_is_due(n, rows, log_bytes) || hold)) {
         return;
     }
     uint64_t pages = lanes_dirty_count(machine_lanes(m));
-    n->cutting = true;
     p->checkpoint_asked = false;
     p->dirty_since_ms = 0;
     buf_clear(&p->checkpoint_position);
     uint64_t bytes = sim_state_freeze(n->checkpoint, &p->checkpoint_position);
-    start_write(n, &p->checkpoint_write, max(bytes, pages * PAGE_BYTES));
+    n->cutting = true;
+    start_write(n, &p->checkpoint_write, max(bytes, pages * PAGE_BYTES),
+                max(in_pages(bytes), pages * PAGE_BYTES));
 }
 
 void hardware_checkpoint_done(struct sim_node *n)

@@ -4,13 +4,14 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #define WINDOW       16U
 #define RETRY_US     SIM_SECOND
 #define SOCKET_BYTES 256U
 /* A payload starts with its number. Packet ids are these numbers too. */
 enum {
-    FIRST_JOB = 1,
+    FIRST_JOB = SHORTAGE_FIRST_JOB,
     FIRST_TIMEOUT = FIRST_JOB + SHORTAGE_JOBS,
     FIRST_PAYMENT = FIRST_TIMEOUT + SHORTAGE_ORDERS,
     OTHER = FIRST_PAYMENT + SHORTAGE_ORDERS,
@@ -24,6 +25,8 @@ static const struct {
     [ACTOR_WORKER] = {"worker", SHORTAGE_QUEUE},
     [ACTOR_READER] = {"reader", "$queue/out/#"},
     [ACTOR_DEVICE] = {"device", "jobs"},
+    [ACTOR_VISITOR] = {"visitor", "$share/visitor/jobs"},
+    [ACTOR_LAGGARD] = {"laggard", "$share/laggard/jobs"},
 };
 
 /* ---- writing */
@@ -78,6 +81,8 @@ static void publish(struct actor *a, const char *topic, unsigned number,
     buf_add(&payload, padding, bytes - payload.len);
     mem_free(padding);
     const struct packet_publish p = {.qos = 1,
+                                     .retain =
+                                         strstr(topic, SHORTAGE_KEPT) == topic,
                                      .id = (uint16_t)number,
                                      .topic = bytes_str(topic),
                                      .payload = buf_bytes(&payload)};
@@ -100,13 +105,18 @@ static void add_property(struct buf *properties, const char *name,
     property_put_pair(properties, bytes_str(name), bytes_str(text));
 }
 
+static void schedule(struct actor *a, unsigned order, unsigned delay_s)
+{
+    char topic[64];
+    (void)snprintf(topic, sizeof topic, "$delayed/%u;id=%u;once/out/close",
+                   delay_s, order);
+    publish(a, topic, FIRST_TIMEOUT + order, 8, NULL);
+}
+
 void actors_schedule_orders(struct shortages *run)
 {
     for (unsigned n = 0; n < SHORTAGE_ORDERS; n++) {
-        char topic[64];
-        (void)snprintf(topic, sizeof topic, "$delayed/%u;id=%u/out/close",
-                       SHORTAGE_DUE_S, n);
-        publish(&run->actors[ACTOR_SHOP], topic, FIRST_TIMEOUT + n, 8, NULL);
+        schedule(&run->actors[ACTOR_SHOP], n, SHORTAGE_DUE_S);
     }
 }
 
@@ -136,6 +146,32 @@ static void pay(struct shortages *run, struct actor *a)
             add_property(&properties, "dedup-id", n);
             publish(a, "out/paid", FIRST_PAYMENT + n, 200, &properties);
             o->pay_at = run->sim->now + RETRY_US;
+        } else if (o->is_paid && run->is_over && !o->is_repeated) {
+            schedule(a, n, 1);
+        }
+    }
+}
+
+static void send_result(struct shortages *run, struct actor *a, unsigned number)
+{
+    char topic[24] = "out/result";
+    if (run->keeps_results) {
+        (void)snprintf(topic, sizeof topic, SHORTAGE_KEPT "%u", number);
+    }
+    struct buf properties = {0};
+    add_property(&properties, "job-ack", run->jobs[number].id);
+    publish(a, topic, FIRST_JOB + number, run->result_bytes, &properties);
+}
+
+/* As the libraries do. */
+static void repeat_results(struct shortages *run, struct actor *a)
+{
+    for (unsigned n = 0; n < run->sent && run->refused_results > 0; n++) {
+        struct shortage_job *job = &run->jobs[n];
+        if (job->repeat_at != 0 && run->sim->now >= job->repeat_at) {
+            job->repeat_at = 0;
+            run->refused_results--;
+            send_result(run, a, n);
         }
     }
 }
@@ -154,11 +190,12 @@ static void on_job(struct shortages *run, struct actor *a,
     if (number < run->bad_jobs) {
         job->has_failed = true;
         mq_write_rejection(a->conn, p->id);
-    } else if (run->has_results && job->packet_id == 0) {
-        struct buf properties = {0};
-        add_property(&properties, "job-ack", p->job_id);
+    } else if (run->result_bytes > 0) {
+        job->id = p->job_id;
         job->packet_id = p->id;
-        publish(a, "out/result", FIRST_JOB + number, 8, &properties);
+        if (job->repeat_at == 0) {
+            send_result(run, a, number);
+        }
     } else {
         job->is_done = true;
         mq_write_ack(a->conn, PACKET_PUBACK, p->id);
@@ -169,7 +206,13 @@ static void on_result_answer(struct shortages *run, struct actor *a,
                              const struct mq_packet *p)
 {
     struct shortage_job *job = &run->jobs[p->id - FIRST_JOB];
-    job->is_done = true; /* if it was refused, by the plain acknowledgement */
+    if (p->reason == REASON_QUOTA_EXCEEDED) {
+        run->refused_results += job->repeat_at == 0;
+        job->repeat_at = run->sim->now + RETRY_US;
+        sim_totals.refused_results++;
+        return;
+    }
+    job->is_done = true;
     mq_write_ack(a->conn, PACKET_PUBACK, job->packet_id);
 }
 
@@ -179,6 +222,8 @@ static void on_shop_answer(struct shortages *run, const struct mq_packet *p)
     if (p->id >= FIRST_PAYMENT) {
         run->orders[p->id - FIRST_PAYMENT].is_paid = is_accepted;
         sim_totals.refused_payments += !is_accepted;
+    } else if (run->is_over) {
+        run->orders[p->id - FIRST_TIMEOUT].is_repeated = is_accepted;
     } else if (is_accepted) {
         struct shortage_order *o = &run->orders[p->id - FIRST_TIMEOUT];
         o->due_at = run->sim->now + SHORTAGE_DUE_S * SIM_SECOND;
@@ -240,6 +285,10 @@ static void on_packet(struct shortages *run, enum actor_role role,
         on_connack(a, roles[role].filter, p->reason);
     } else if (p->type == PACKET_SUBACK) {
         a->is_ready = true;
+    } else if (p->type == PACKET_PUBLISH && role == ACTOR_LAGGARD) {
+        if (run->is_over) {
+            mq_write_ack(a->conn, PACKET_PUBACK, p->id);
+        }
     } else if (p->type == PACKET_PUBLISH) {
         (role == ACTOR_WORKER ? on_job : on_output)(run, a, p);
     } else if (p->type == PACKET_PUBACK && role == ACTOR_SHOP) {
@@ -268,7 +317,9 @@ static void step(struct shortages *run, enum actor_role role)
         produce(run, a);
     } else if (a->is_ready && role == ACTOR_SHOP) {
         pay(run, a);
-    } else if (a->is_ready && role == ACTOR_DEVICE) {
+    } else if (a->is_ready && role == ACTOR_WORKER) {
+        repeat_results(run, a);
+    } else if (a->is_ready && (role == ACTOR_DEVICE || role == ACTOR_VISITOR)) {
         a->is_wanted = false;
         hang_up(a);
     }
@@ -279,6 +330,13 @@ void actors_step(struct shortages *run)
     for (enum actor_role role = 0; role < ACTOR_ROLES; role++) {
         step(run, role);
     }
+}
+
+void actors_end_shortage(struct shortages *run)
+{
+    run->is_over = true;
+    run->bad_jobs = 0;
+    hang_up(&run->actors[ACTOR_LAGGARD]); /* it gets its messages again */
 }
 
 void actors_leave(struct shortages *run)

@@ -3,14 +3,17 @@
 #include "base/mem.h"
 #include "base/saturating.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/wait_reason.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/settings.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/streams.h"
 #include "tests/sim/default_node.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #define TICK_US     (10 * SIM_MILLISECOND)
 #define PATIENCE_S  20U
@@ -82,7 +85,51 @@ static void replay_letters(struct shortages *run)
     }
 }
 
+/* ---- the sink's destination */
+
+struct delivery {
+    struct shortages *run;
+    struct buf ids;
+};
+
+static bool deliver_to_sink(void *ctx, const struct group_entry *e)
+{
+    struct delivery *d = ctx;
+    struct reader payload = reader_of(message_payload(e->body->message));
+    d->run->jobs[reader_u64(&payload) - SHORTAGE_FIRST_JOB].is_in_sink = true;
+    buf_add_uvarint(&d->ids, e->row.key);
+    return true;
+}
+
+static void serve_sink(struct shortages *run)
+{
+    struct machine *m = state_of(run);
+    const struct group *g = m != NULL ? sink_group(m, bytes_str("s")) : NULL;
+    struct delivery d = {.run = run};
+    if (g != NULL) {
+        sink_entries(g, 0, deliver_to_sink, &d);
+    }
+    if (d.ids.len > 0) {
+        submit(run, &(struct command){.type = COMMAND_SINK,
+                                      .sink.delivered = buf_bytes(&d.ids)});
+    }
+    buf_close(&d.ids);
+}
+
 /* ---- time */
+
+static void check_names(struct shortages *run)
+{
+    struct machine *m = state_of(run);
+    if (m == NULL) {
+        return;
+    }
+    uint64_t bytes = settings_number(m, ENDED_DISK_SETTING);
+    if (bytes < run->names_bytes) {
+        sim_fail("S1: the capacity for ended names has fallen");
+    }
+    run->names_bytes = bytes;
+}
 
 static void trace_disk(struct sim *s, unsigned id,
                        const struct hardware_process *p)
@@ -98,6 +145,25 @@ static void trace_disk(struct sim *s, unsigned id,
               p->checkpoint_write.no_space);
 }
 
+static void trace_queue(const struct shortages *run)
+{
+    const struct group *g = queue_of(run);
+    if (g == NULL) {
+        return;
+    }
+    struct machine *m = state_of(run);
+    const struct lane *list = group_letters(machine_lanes(m), g);
+    struct backlog_status b;
+    backlog_status(m, &b);
+    sim_trace(run->sim,
+              "%d jobs, %d dead letters, %u refused results; KiB: memory %d of "
+              "%d, disk %d of %d",
+              (int)group_unfinished(g), list != NULL ? (int)list->count : 0,
+              run->refused_results, (int)(b.memory_bytes >> 10),
+              (int)(b.memory_max >> 10), (int)(b.disk_bytes >> 10),
+              (int)(b.disk_max >> 10));
+}
+
 static void pass_second(struct shortages *run)
 {
     struct sim *s = run->sim;
@@ -108,6 +174,11 @@ static void pass_second(struct shortages *run)
     for (unsigned id = 1; id <= s->opt.nodes; id++) {
         trace_disk(s, id, &run->hardware[id].process);
     }
+    trace_queue(run);
+    if (run->is_over || draws(run, 10)) {
+        serve_sink(run);
+    }
+    check_names(run);
 }
 
 static void await(struct shortages *run, bool (*done)(struct shortages *),
@@ -142,13 +213,13 @@ static bool all_have_connected(struct shortages *run)
 
 static void start_nodes(struct shortages *run)
 {
-    static const unsigned disks_mib[] = {20, 24, 32, 48};
+    static const unsigned disks_mib[] = {16, 20, 24, 32, 48};
     struct sim *s = run->sim;
     const struct hardware_spec spec = {.cpu_slowdown = 1,
                                        .sync_us = 2 * SIM_MILLISECOND,
                                        .disk_rate = 200000000,
                                        .disk_size =
-                                           disks_mib[sim_below(s, 4)] * SIM_MIB,
+                                           disks_mib[sim_below(s, 5)] * SIM_MIB,
                                        .has_ballast = true,
                                        .memory_limit = 384 * SIM_MIB,
                                        .memory_fixed = 32 * SIM_MIB,
@@ -178,8 +249,9 @@ static void add_observers(struct shortages *run)
         stream_propose_record(&command, bytes_str("s"), &record);
         submit_encoded(run, &command);
     }
-    if (draws(run, 3)) {
-        const struct sink_record record = {.filter = bytes_str("out/paid"),
+    run->has_sink = draws(run, 3);
+    if (run->has_sink) {
+        const struct sink_record record = {.filter = bytes_str("jobs"),
                                            .options = bytes_str("{}")};
         command = (struct buf){0};
         sink_propose_record(&command, bytes_str("s"), &record);
@@ -187,29 +259,47 @@ static void add_observers(struct shortages *run)
     }
 }
 
+static void set_policies(struct shortages *run)
+{
+    char text[128];
+    bool retries = draws(run, 3);
+    (void)snprintf(
+        text, sizeof text, "declared=true job_properties=true history=%s %s",
+        draws(run, 4) ? "true" : "false",
+        retries ? "on_reject=retry retry_min_s=1 max_deliveries=2" : "");
+    set(run, SETTING "jobs", text);
+    set(run, SETTING "out/#", "declared=true");
+    if (draws(run, 2)) { /* it ends during the shortage */
+        set(run, "shared_group/visitor/jobs", "linger_s=15");
+    }
+    if (draws(run, 4)) { /* as by default on a disk of 5 GiB or more */
+        (void)snprintf(text, sizeof text, "%" PRIu64,
+                       space_reserve(run->hardware[1].spec.disk_size));
+        set(run, "queue_memory_max", text);
+    }
+}
+
 static void prepare(struct shortages *run)
 {
-    static const size_t sizes[] = {300, 2000, 4020, 30000};
+    static const size_t job_sizes[] = {300, 2000, 4020, 30000};
+    static const size_t result_sizes[] = {0, 0, 8, 600};
     struct sim *s = run->sim;
-    run->job_bytes = sizes[sim_below(s, 4)];
-    run->has_results = draws(run, 2);
-    set(run, SETTING "out/#", "declared=true");
-    set(run, SETTING "jobs",
-        draws(run, 3) ? "declared=true job_properties=true on_reject=retry "
-                        "retry_min_s=1 max_deliveries=2"
-                      : "declared=true job_properties=true");
-    if (draws(run, 2)) {
-        set(run, "queue_disk_max", LARGE_BOUND);
-    }
-    if (draws(run, 4)) {
-        set(run, "queue_memory_max", "4000000"); /* the smallest reserve */
-    }
+    run->job_bytes = job_sizes[sim_below(s, 4)];
+    run->result_bytes = result_sizes[sim_below(s, 4)];
+    run->keeps_results = draws(run, 2);
+    set_policies(run);
     add_observers(run);
     for (enum actor_role role = 0; role < ACTOR_ROLES; role++) {
         run->actors[role] =
             (struct actor){.node = 1 + sim_below(s, s->opt.nodes),
                            .is_wanted = role != ACTOR_WORKER};
     }
+    /* Without a bound, only an operator can remove what a leftover holds. */
+    if (draws(run, 2)) {
+        set(run, "queue_disk_max", LARGE_BOUND);
+        run->actors[ACTOR_VISITOR].is_wanted = false;
+    }
+    run->actors[ACTOR_LAGGARD].is_wanted = draws(run, 3);
     pass_second(run);
     await(run, all_have_connected, PATIENCE_S, "the clients do not connect");
     if (!s->failed) {
@@ -251,11 +341,12 @@ static bool ends_session(struct shortages *run)
     return false;
 }
 
-/* A queue may wait only for room for its own dead letters. */
+/* A queue may wait only for room for its own dead letters, and its worker for
+ * room for results. Those add to the data, because others share the jobs. */
 static bool is_idle(const struct shortages *run)
 {
     const struct group *g = queue_of(run);
-    return g != NULL && (group_unfinished(g) == 0 ||
+    return g != NULL && (group_unfinished(g) == 0 || run->refused_results > 0 ||
                          (run->bad_jobs > 0 && group_awaits_disk(g)));
 }
 
@@ -269,6 +360,8 @@ static void work_in_shortage(struct shortages *run)
         run->produces = draws(run, 8);
         if (draws(run, 10)) {
             take_space(run);
+        } else if (draws(run, 40)) {
+            free_space(run);
         }
         if (draws(run, 20)) {
             replay_letters(run);
@@ -282,11 +375,24 @@ static void work_in_shortage(struct shortages *run)
     run->produces = false;
 }
 
+/* Its worker may have missed the answer. */
+static bool has_kept_result(const struct shortages *run, unsigned number)
+{
+    char topic[24];
+    (void)snprintf(topic, sizeof topic, SHORTAGE_KEPT "%u", number);
+    struct machine *m = state_of(run);
+    return m != NULL &&
+           retained_get(machine_retained(m), bytes_str(topic)) != NULL;
+}
+
 static bool completes_jobs(struct shortages *run)
 {
     replay_letters(run);
     for (unsigned n = 0; n < SHORTAGE_JOBS; n++) {
-        if (run->jobs[n].is_acknowledged && !run->jobs[n].is_done) {
+        const struct shortage_job *job = &run->jobs[n];
+        if (job->is_acknowledged &&
+            (!(job->is_done || has_kept_result(run, n)) ||
+             job->is_in_sink != run->has_sink)) {
             return false;
         }
     }
@@ -303,7 +409,7 @@ static bool ends_orders(struct shortages *run)
 {
     for (unsigned n = 0; n < SHORTAGE_ORDERS; n++) {
         const struct shortage_order *o = &run->orders[n];
-        if (o->due_at != 0 && !o->is_paid && !o->is_closed) {
+        if (o->due_at != 0 && !o->is_repeated && !o->is_closed) {
             return false;
         }
     }
@@ -330,11 +436,13 @@ static void drive(struct sim *s)
     await(run, ends_session, PATIENCE_S, "S2: a deletion does not commit");
     sim_trace(s, "the other program frees its space");
     free_space(run);
-    run->bad_jobs = 0;
+    actors_end_shortage(run);
     await(run, completes_jobs, RECOVERY_S, "S1: a job is lost, or stuck");
     run->accepted = 0;
     await(run, accepts_messages, RECOVERY_S, "S2: publishing does not resume");
     await(run, ends_orders, RECOVERY_S, "S3: an order has no outcome");
+    pass_second(run); /* a repeated request would fire now */
+    pass_second(run);
     actors_leave(run);
     await(run, all_serve, RECOVERY_S, "S2: a node does not return");
 }
