@@ -324,6 +324,7 @@ if(TARGET avocetd AND PYTHON3)
   target_compile_definitions(faulty_disk PRIVATE _GNU_SOURCE)
   set_tests_properties(system_storage system_slow_nodes system_damaged_disks system_redirects
     system_syncs system_bridge_refusals system_order_costs system_starting_node system_disk_bounds
+    system_file_systems
     PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
   set_tests_properties(system_generated_loads PROPERTIES TIMEOUT 3000 PROCESSORS 3 ENVIRONMENT

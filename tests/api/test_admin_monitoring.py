@@ -35,7 +35,7 @@ class MonitoringTest(ApiCase):
         node, = self.get("/nodes")
         self.assertEqual(node["memory_budget"], 512 << 20)
         self.assertTrue(0 < node["memory_budget_used"] < node["memory_budget"])
-        self.assertTrue(0 < node["disk_available"] <= node["disk_capacity"])
+        self.assertTrue(0 < node["disk_budget"] <= node["disk_available"] <= node["disk_capacity"])
         self.assertIn(f"avocet_memory_budget_bytes {512 << 20}\n", self.get("/prometheus/stats"))
         self.assertIsNone(self.get("/cluster")["refusal"])
 

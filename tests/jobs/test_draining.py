@@ -7,7 +7,7 @@ from ctl import ctl
 from harness import wait_until
 from test_disk_bounds import MIB, cluster_on_disks, disk_bound, publish_each, publisher
 from test_disk_shortage import QUEUE, group
-from test_storage import offline
+from test_storage import fill_disk, offline
 from testlib import shortages
 from testlib.shortages import PATIENCE_S
 from testlib.step_case import RETRY_LATER, pairs, step, user_properties
@@ -152,11 +152,12 @@ class ResultTest(DrainingCase):
     @deep_only
     def test_a_job_that_another_queue_still_holds_frees_nothing(self):
         with cluster_on_disks(1, 256) as c:
-            node, count, result = c.nodes[0], 500, bytes(19000)
+            node, count, result = c.nodes[0], 500, bytes(28000)
             # The first queue has its own copy of each job, and the others share one.
             queues = QUEUE, "$share/audit/jobs", "$share/mail/jobs"
             self.store_jobs(node, count, queues=queues)
             shortages.fill_disks(c.nodes)
+            fill_disk(node)
             workers = [consumer(node, queue) for queue in queues]
             left = [count, count - self.finish(workers[1], count, result), count]
             self.assertGreater(left[1], 0)

@@ -8,7 +8,7 @@ import mqtt
 from ctl import ctl
 from full_node import QUEUE, FullNode
 from harness import Cluster, wait_until
-from test_disk_bounds import MIB, gauge, publisher
+from test_disk_bounds import MIB, gauge, publish_each, publisher
 from test_disk_shortage import await_alarm
 from test_full_moves import reject
 from test_storage import data, fill_disk, small_disk
@@ -89,6 +89,23 @@ class BadHalfTest(FullNode, unittest.TestCase):
             else:
                 consumer.ack(mqtt.PUBACK, job.id)
         wait_until(lambda: self.send(["jobs/new"], False), 40, "publishing resumes")
+
+
+@deep_only
+class LongBacklogTest(unittest.TestCase):
+    def test_no_fixed_size_limits_a_connected_session(self):
+        """Its share would be larger by default, but this host may have a small disk."""
+        count, payload = 1300, bytes(1_000_000)
+        with Cluster(1, options=["max_queue_disk 3GB"]) as cluster:
+            node, = cluster.nodes
+            if gauge(node, "disk_available_bytes") < 4000 * MIB:
+                self.skipTest("needs 4 GB of free space")
+            slow = mqtt.Client(node.mqtt, "slow", version=5, clean=False, expiry=3600,
+                               keepalive=0, timeout=60)
+            slow.subscribe("images/#", 1)
+            topics = [f"images/{n}" for n in range(count)]
+            self.assertEqual(publish_each(publisher(node), topics, payload), 0)
+            self.assertEqual([slow.message().topic for _ in topics], topics)
 
 
 if __name__ == "__main__":

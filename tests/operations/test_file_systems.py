@@ -121,7 +121,10 @@ class FileSystemTest(unittest.TestCase):
         with small_disk(volume(self.node), 256), self.cluster:
             declare(self.node)
             submit(self.node, jobs("job", 100, 80000))
+            self.node.wait_for_checkpoint()
             time.sleep(1)
+            self.assertLess(gauge(self.node, "disk_available_bytes"),
+                            shutil.disk_usage(volume(self.node)).free + 8 * MIB)
             fill_disk(self.node)
             wait_until(lambda: gauge(self.node, "disk_available_bytes") < 8 * MIB, 20,
                        "the node knows that nothing is left")

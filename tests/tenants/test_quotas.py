@@ -37,6 +37,9 @@ class SmallNodeTest(TeamsCase):
     def test_retained_messages(self):
         self.check("retained", "memory_limit 192MiB", "memory_limit")
 
+    def test_retained_messages_on_a_small_disk(self):
+        self.check("retained", "storage_map_size 32MiB", "max_retained_bytes")
+
     def test_large_timeouts(self):
         self.check("timeouts", "storage_map_size 256MiB", "the disk")
 

@@ -4,6 +4,7 @@
 #include "tests/broker/state/levels/both_sides.h"
 
 #define RUNAWAY "shared_group/other/runaway"
+#define HOUR_MS UINT64_C(3600000)
 #define BYTES   900U
 
 static unsigned disk_percent(void)
@@ -40,7 +41,9 @@ static void start(const char *policy)
     set_limit("queue_disk_max", "200000");
     set_limit("queue_head_max", "1");
     set_limit(RUNAWAY, "declared=true");
-    set_policy(policy);
+    if (policy != NULL) {
+        set_policy(policy);
+    }
     consumers[0].answer = reject_all;
     join(0, 1, false);
 }
@@ -73,6 +76,67 @@ Test(disk_shares, a_group_that_refuses_nobody_loses_its_oldest_letters)
               disk_percent());
     world_close();
 }
+
+/* ---- $share groups without a policy */
+
+static const struct group *queue_named(const char *name)
+{
+    return groups_named(machine_groups(f->m[0]), bytes_str(name));
+}
+
+static void start_default_group(void)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start(NULL);
+    consumers[0].answer = hold_all;
+}
+
+Test(disk_shares, a_slow_consumer_refuses_no_publisher)
+{
+    start_default_group();
+    set_limit("shared_group/other/t/#",
+              "declared=true max_messages=1 overflow=drop_oldest");
+    cr_assert_eq(fill("t/a", 1500), 1500);
+    cr_assert_lt(group_unfinished(the_group()), 1500, "it is at its share");
+    cr_assert_eq(fill("runaway", 20), 20);
+    world_close();
+}
+
+Test(disk_shares, a_full_leftover_costs_other_queues_nothing)
+{
+    start_default_group();
+    set_limit("shared_group/failed/failed",
+              "declared=true max_age_s=1 on_max_age=dead_letter");
+    cr_assert_eq(fill("failed", 30), 30);
+    leave(0);
+    (void)fill("t/a", 400);
+    cr_assert_leq(disk_percent(), 50);
+    cr_assert_lt(group_waiting(the_group()), 100, "it is at its share");
+
+    set_limit("shared_group/service/t/#", "declared=true");
+    cr_assert_eq(fill("t/a", 60), 60);
+    pass_ms(2 * HOUR_MS);
+    cr_assert_null(the_group());
+    cr_assert_eq(group_waiting(queue_named("$share/service/t/#")), 60);
+    cr_assert_eq(read_letters("$share/failed/failed"), 30);
+    world_close();
+}
+
+Test(disk_shares, a_bound_that_a_leftover_helped_to_fill_recovers_by_itself)
+{
+    start_default_group();
+    (void)fill("t/a", 1500);
+    leave(0);
+    unsigned count = fill("runaway", 1000);
+    cr_assert_not(accepts("runaway"));
+    pass_ms(2 * HOUR_MS);
+    cr_assert_eq(fill("runaway", 10), 10);
+    cr_assert_eq(group_waiting(queue_named("$share/other/runaway")),
+                 count + 10);
+    world_close();
+}
+
+/* ---- dead letters */
 
 Test(disk_shares, dead_letters_refuse_no_payment)
 {
