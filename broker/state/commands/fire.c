@@ -541,8 +541,10 @@ static void keep_denied(struct machine *m, const struct delayed_view *v)
     uint8_t tag[TIMER_TAG_MAX];
     struct letter letter = {.reason = LETTER_DENIED,
                             .origin.due_ms = date_of(m, v->due_ms),
-                            .publisher = {v->client_id, v->username,
-                                          v->listener, v->external_login},
+                            .publisher = {.client_id = v->client_id,
+                                          .username = v->username,
+                                          .listener = v->listener,
+                                          .external_login = v->external_login},
                             .message = v->message};
     uint8_t tags[IDENTITY_PUBLISHER_MAX];
     letter.message.publisher = history_tag(m, tag, v);

@@ -67,7 +67,7 @@ export class Batch<Item, R> {
       } catch (error) {
         this.#results[index] = error instanceof Error
           ? error : new TypeError('the item cannot be encoded', { cause: error });
-        if (this.stopsAtError) this.#halt = this.#results[index] as Error;
+        if (this.stopsAtError) this.#halt = this.#results[index];
       }
     }
     return this.#openBytes >= WINDOW_BYTES || (index + 1) % ITEMS_PER_ITERATION === 0 ||
