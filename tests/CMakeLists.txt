@@ -240,6 +240,7 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(system_large_messages PROPERTIES RUN_SERIAL TRUE)
 
   set_tests_properties(system_full_moves system_full_remedies PROPERTIES TIMEOUT 1500)
+  set_tests_properties(system_access_table PROPERTIES TIMEOUT 1500 COST 100)
   set_tests_properties(system_bridge_refusals system_bridge_repairs system_queue_life
     PROPERTIES TIMEOUT 900)
 

@@ -217,7 +217,8 @@ class ActionsTest(BusyCase):
         self.assertIn("not a duration", self.problem("Ack time-out"))
         self.assertIn("maximum is 1d", self.problem("Rate period"))
         self.inspect("field-errors", whole=False)
-        for label, text in ("Max messages", "10"), ("Ack time-out", "1m"), ("Rate period", "1h 30m"):
+        for label, text in (("Max messages", "10"), ("Ack time-out", "1m"),
+                            ("Rate period", "1h 30m")):
             self.enter(label, text)
         self.submit()
         self.assertEqual(self.api(group("$queue/units"))["setting"], {
@@ -231,7 +232,8 @@ class ActionsTest(BusyCase):
 
     def test_the_units_are_those_of_the_api(self):
         for keyword, parser, texts in (
-                ("max_age_s", "parseSeconds", "90 1m 1M 1.5h 1h30m 2d 1w 1y 3min 2000ms 30m1h 1x m -1"),
+                ("max_age_s", "parseSeconds",
+                 "90 1m 1M 1.5h 1h30m 2d 1w 1y 3min 2000ms 30m1h 1x m -1"),
                 ("max_bytes", "parseSize", "4096 1kB 1K 1Ki 1KiB 1mb 1m 1.5GiB 20GB 2T 5B 1XB GB")):
             for text in texts.split():
                 status, answer = self.node.api(
