@@ -117,7 +117,6 @@ static bool is_retained_progress(const struct command_publish *p)
            !command_step_has_key(&p->step);
 }
 
-/* `whole`: at a limit it goes to nobody. */
 static struct route_context context_of(struct machine *m,
                                        const struct command_publish *p,
                                        const struct step_plan *plan)
@@ -151,6 +150,7 @@ static struct route_context context_of(struct machine *m,
     return context;
 }
 
+/* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
                        bool whole, const struct step_plan *plan,
                        struct machine_result *result)
