@@ -18,7 +18,8 @@ static bool is_declared_queue(const struct share_policy *p, struct bytes group,
 static bool needs_exclusive_jobs(const struct share_policy *p)
 {
     return p->ordered || p->strategy == SHARE_STICKY || p->max_inflight != 0 ||
-           p->max_inflight_per_key != 0 || p->max_deliveries == 1;
+           p->max_inflight_per_key != 0 || p->max_deliveries == 1 ||
+           p->latest_only;
 }
 
 void share_acks_apply(struct share_policy *p, struct bytes group,
