@@ -3,8 +3,10 @@
 #include "broker/mqtt/job_result.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/topic.h"
 
 #include <assert.h>
+#include <jansson.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -45,6 +47,25 @@ static void check_step(struct bytes raw)
     buf_close(&out);
 }
 
+/* A failure is valid JSON, whatever error text the consumer has sent. */
+static void check_failure(struct bytes error)
+{
+    struct buf list = {0};
+    struct buf payload = {0};
+    job_failure_put(&list, &payload, bytes_str("rejected"), error);
+    assert(bytes_equal_str(job_failure_of(buf_bytes(&list)), "rejected"));
+    json_t *json = json_loadb((const char *)payload.data, payload.len,
+                              JSON_ALLOW_NUL, NULL);
+    assert(json_object_size(json) == 2);
+    const json_t *text = json_object_get(json, "error");
+    assert(!utf8_valid(error) ||
+           bytes_equal(error, bytes_of(json_string_value(text),
+                                       json_string_length(text))));
+    json_decref(json);
+    buf_close(&list);
+    buf_close(&payload);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 1) {
@@ -73,5 +94,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         total += one.raw.len;
     }
     assert(total <= size);
+    check_failure(bytes_of(data + 1, size - 1));
     return 0;
 }

@@ -1,8 +1,12 @@
 #include "broker/mqtt/step.h"
 
+#include "broker/mqtt/job_result.h"
 #include "broker/mqtt/property.h"
+#include "broker/mqtt/schedule.h"
+#include "tests/broker/mqtt/pair_list.h"
 
 #include <criterion/criterion.h>
+#include <inttypes.h>
 #include <string.h>
 
 static struct step step;
@@ -23,16 +27,20 @@ static struct bytes list_of(const char *const *texts)
 {
     buf_clear(&list);
     property_put_u8(&list, PROPERTY_PAYLOAD_FORMAT, 1);
-    for (; *texts != NULL; texts += 2) {
-        property_put_pair(&list, bytes_str(texts[0]), bytes_str(texts[1]));
-    }
-    return buf_bytes(&list);
+    return pair_list_put(&list, texts);
 }
 
 static enum step_refusal parse(struct bytes properties)
 {
     step = (struct step){0};
     return step_parse_properties(&step, properties);
+}
+
+/* Parses and checks a PUBLISH to an ordinary topic at QoS 1. */
+static enum step_refusal check(struct bytes properties)
+{
+    enum step_refusal refusal = parse(properties);
+    return refusal != STEP_OK ? refusal : step_check(&step, bytes_str("a"), 1);
 }
 
 static void expect_topic(const char *topic, const char *key, const char *rest)
@@ -203,4 +211,162 @@ Test(step, job_required_needs_a_key_and_is_not_forwarded)
                  STEP_BAD_REQUIRED);
     step_put_forwarded(&out, &step, buf_bytes(&list), (struct bytes){0});
     cr_assert(bytes_equal(buf_bytes(&out), LIST("dedup-id", "k")));
+}
+
+Test(step, a_job_cannot_be_both_finished_and_kept)
+{
+    cr_assert_eq(check(LIST("if-job-unfinished", "7")), STEP_OK);
+    cr_assert(step.job == 7 && step.keeps_job);
+    cr_assert_eq(parse(LIST("if-job-unfinished", "0")), STEP_BAD_JOB);
+    cr_assert_eq(parse(LIST("if-job-unfinished", "7", "job-ack", "7")),
+                 STEP_CONFLICT);
+}
+
+Test(step, a_result_topic_has_limits)
+{
+    char topic[JOB_RESULT_TOPIC_MAX + 2] = "";
+    memset(topic, 'r', JOB_RESULT_TOPIC_MAX);
+    cr_assert_eq(parse(LIST("job-result-topic", topic)), STEP_OK);
+    cr_assert(bytes_equal_str(step.result, topic));
+    topic[JOB_RESULT_TOPIC_MAX] = 'r';
+    cr_assert_eq(parse(LIST("job-result-topic", topic)), STEP_BAD_RESULT);
+    cr_assert_eq(parse(LIST("job-result-topic", "")), STEP_BAD_RESULT);
+    cr_assert_eq(parse(LIST("job-result-topic", "r/+")), STEP_BAD_RESULT);
+    cr_assert_eq(parse(LIST("job-result-topic", "r", "job-result-topic", "r")),
+                 STEP_OK);
+    cr_assert_eq(parse(LIST("job-result-topic", "r", "job-result-topic", "s")),
+                 STEP_BAD_RESULT);
+}
+
+Test(step, a_result_topic_needs_a_key_a_job_or_a_set)
+{
+    cr_assert_eq(check(LIST("job-result-topic", "r")), STEP_BAD_RESULT);
+    cr_assert_eq(check(LIST("job-result-topic", "r", "dedup-id", "k")),
+                 STEP_OK);
+    cr_assert_eq(check(LIST("job-result-topic", "r", "job-ack", "1")), STEP_OK);
+    cr_assert_eq(check(LIST("job-result-topic", "r", "job-set-size", "1")),
+                 STEP_OK);
+}
+
+Test(step, subscribers_get_one_result_topic_with_the_mount_point)
+{
+    cr_assert_eq(parse(LIST("job-result-topic", "r", "dedup-id", "k",
+                            "job-result-topic", "r")),
+                 STEP_OK);
+    step_put_forwarded(&out, &step, buf_bytes(&list), bytes_str("m/"));
+    cr_assert(bytes_equal(buf_bytes(&out),
+                          LIST("dedup-id", "k", "job-result-topic", "m/r")));
+}
+
+Test(step, a_retained_expiry_is_checked_but_is_not_a_step)
+{
+    cr_assert_eq(parse(LIST("retained-expiry", "60")), STEP_OK);
+    cr_assert(step_is_empty(&step));
+    cr_assert_eq(parse(LIST("retained-expiry", "0")), STEP_BAD_EXPIRY);
+    cr_assert_eq(parse(LIST("retained-expiry", "1", "retained-expiry", "1h")),
+                 STEP_BAD_EXPIRY);
+}
+
+Test(step, a_relay_removes_the_result_topic_and_an_invalid_expiry)
+{
+    cr_assert(
+        step_put_relayed(&out, LIST("job-result-topic", "r", "retained-expiry",
+                                    "0", "retained-expiry", "60")));
+    cr_assert(bytes_equal(buf_bytes(&out), LIST("retained-expiry", "60")));
+}
+
+Test(step, the_properties_of_a_set_select_its_action)
+{
+    cr_assert_eq(check(LIST("job-set-size", "3")), STEP_OK);
+    cr_assert(step.set.action == JOB_SET_OPEN && step.set.number == 3);
+    cr_assert_eq(check(LIST("job-set", "s")), STEP_OK);
+    cr_assert_eq(step.set.action, JOB_SET_READ);
+    cr_assert_eq(check(LIST("job-set", "s", "job-set-index", "2")), STEP_OK);
+    cr_assert(step.set.action == JOB_SET_ADD && step.set.number == 2);
+    cr_assert_eq(check(LIST("job-set-index", "0", "job-set", "s")), STEP_OK);
+    cr_assert(step.set.action == JOB_SET_ADD && step.set.number == 0);
+    cr_assert(bytes_equal_str(step.set.name, "s"));
+}
+
+Test(step, the_numbers_of_a_set_have_limits)
+{
+    cr_assert_eq(parse(LIST("job-set-size", "0")), STEP_OK);
+    cr_assert_eq(parse(LIST("job-set-size", "1000000")), STEP_OK);
+    cr_assert_eq(step.set.number, JOB_SET_SIZE_MAX);
+    cr_assert_eq(parse(LIST("job-set-index", "999999")), STEP_OK);
+    static const char *const invalid[] = {
+        "", "-1", "1x", "1000001", "4294967297", "18446744073709551616"};
+    for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
+        cr_assert_eq(parse(LIST("job-set-size", invalid[i])), STEP_BAD_SET);
+        cr_assert_eq(parse(LIST("job-set-index", invalid[i])), STEP_BAD_SET);
+    }
+}
+
+Test(step, the_name_of_a_set_has_limits)
+{
+    char name[SCHEDULE_ID_MAX + 2] = "";
+    memset(name, 's', SCHEDULE_ID_MAX);
+    cr_assert_eq(parse(LIST("job-set", name)), STEP_OK);
+    name[SCHEDULE_ID_MAX] = 's';
+    cr_assert_eq(parse(LIST("job-set", name)), STEP_BAD_SET);
+    cr_assert_eq(parse(LIST("job-set", "")), STEP_BAD_SET);
+    cr_assert_eq(parse(LIST("job-set", "a/b")), STEP_BAD_SET);
+    cr_assert_eq(step_set_job_set(&step, bytes_str("\xC3")), STEP_BAD_SET);
+}
+
+Test(step, a_repeated_property_of_a_set_must_be_the_same)
+{
+    static const char *const names[] = {"job-set", "job-set-size",
+                                        "job-set-index"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        cr_assert_eq(parse(LIST(names[i], "0", names[i], "0")), STEP_OK);
+        cr_assert_eq(parse(LIST(names[i], "0", names[i], "1")), STEP_BAD_SET);
+    }
+}
+
+Test(step, the_parts_of_a_set_must_fit_together)
+{
+    cr_assert_eq(check(LIST("job-set-index", "0")), STEP_BAD_SET);
+    cr_assert_eq(check(LIST("job-set", "s", "job-set-size", "1")),
+                 STEP_BAD_SET);
+    cr_assert_eq(check(LIST("job-set-size", "1", "job-set", "s")),
+                 STEP_BAD_SET);
+    cr_assert_eq(check(LIST("job-set-size", "1", "job-set-index", "1")),
+                 STEP_BAD_SET);
+    cr_assert_eq(check(LIST("job-set", "s", "job-ack", "1")), STEP_BAD_SET);
+    cr_assert_eq(
+        check(LIST("job-set", "s", "dedup-id", "k", "delayed-cancel", "n")),
+        STEP_BAD_SET);
+    cr_assert_eq(check(LIST("job-set", "s", "job-set-index", "0",
+                            "job-required", "true")),
+                 STEP_OK);
+    cr_assert_eq(step_check(&step, bytes_str("a"), 0), STEP_NEEDS_QOS);
+}
+
+Test(step, a_request_for_a_set_is_neither_forwarded_nor_relayed)
+{
+    cr_assert_eq(
+        parse(LIST("job-set", "s", "dedup-id", "k", "job-set-index", "0")),
+        STEP_OK);
+    step_put_forwarded(&out, &step, buf_bytes(&list), (struct bytes){0});
+    cr_assert(bytes_equal(buf_bytes(&out), LIST("dedup-id", "k")));
+    cr_assert_not(step_put_relayed(&out, LIST("job-set-size", "1")));
+}
+
+Test(step, a_follow_up_can_be_published_again)
+{
+    job_set_put_counts(&out, &(struct job_set_counts){.size = 1, .done = 1});
+    cr_assert_not(step_is_requested(bytes_str("a"), buf_bytes(&out)));
+}
+
+/* Stored settlements have these digests. */
+Test(step, the_payload_digest_never_changes)
+{
+    const uint64_t digest =
+        step_payload_digest(bytes_str("pay-42"), bytes_str("paid"));
+    cr_assert_eq(digest, UINT64_C(0x8404C33F56D4538B), "%" PRIX64, digest);
+    cr_assert_neq(step_payload_digest(bytes_str("pay-43"), bytes_str("paid")),
+                  digest);
+    cr_assert_neq(step_payload_digest(bytes_str("pay-42"), bytes_str("pain")),
+                  digest);
 }
