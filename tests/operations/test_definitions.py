@@ -72,12 +72,12 @@ class DefinitionsTest(unittest.TestCase):
             lines = self.run_file(file, *words).splitlines()
             return lines, self.node.api("/api/v5/cluster")[1]["applied_index"] - before
 
-        file = {"rules": {f"user:u{n}": RULES for n in range(300)},
+        file = {"rules": {f"user:u{n}": RULES for n in range(1100)},
                 "policies": {f"$queue/q/{n}" if n != 100 else "$share": {"grace_s": 1 + n}
                              for n in range(300)}}
         lines, count = commits("apply")
         self.assertEqual(lines, [f"create {part} {name}" for part in file for name in file[part]])
-        self.assertLess(count, 400)  # on a busy machine; usually about 50
+        self.assertLess(count, 280)  # it depends on timing, and is usually below 100
         self.assertEqual(commits("apply")[0], ["no changes"])
         file = {"policies": {}}
         self.assertEqual(len(commits("apply", "--prune")[0]), 300)
@@ -85,8 +85,10 @@ class DefinitionsTest(unittest.TestCase):
 
     def test_each_invalid_entry_of_a_batch_is_named(self):
         policies = {f"$queue/q/{n}": {"grace_s": "soon" if n % 40 == 0 else 1} for n in range(100)}
-        errors = self.run_file({"policies": policies, "options": {"max_packet_size": None}},
-                               "apply", code=1)
+        rules = {"user:good": RULES, "user:bad": [{}], "client:bad": [1]}
+        errors = self.run_file({"policies": policies, "rules": rules,
+                                "options": {"max_packet_size": None}}, "apply", code=1)
+        self.assertEqual([name for name in rules if f"'{name}'" in errors], list(rules)[1:])
         self.assertEqual([n for n in range(100) if f"'$queue/q/{n}'" in errors], [0, 40, 80])
         self.assertIn("options 'max_packet_size'", errors)
         self.assertEqual(export(self.node)["policies"], {})

@@ -8,6 +8,7 @@
 
 #define DATABASE  "/authorization/sources/built_in_database"
 #define PAGE_ROWS 500U
+#define PART_MAX  1024U /* entries; so many lists of rules are one request */
 
 /* A list of the API. A section's sources have distinct prefixes. */
 static const struct source {
@@ -151,6 +152,24 @@ struct change {
     json_t *body;
 };
 
+#define IMPORT_RULES DATABASE "/import_rules"
+
+static void add_rules(json_t *import, const char *name, json_t *rules)
+{
+    const struct source *to = source_of(SECTION_RULES, name);
+    const char *kind = strrchr(to->list, '/') + 1;
+    if (to->key == NULL) {
+        json_object_set(import, kind, rules);
+        return;
+    }
+    if (json_object_get(import, kind) == NULL) {
+        json_object_set_new(import, kind, json_array());
+    }
+    json_array_append_new(json_object_get(import, kind),
+                          json_pack("{s:s,s:O}", to->key,
+                                    name + strlen(to->prefix), "rules", rules));
+}
+
 static struct change change_of(const struct section *s, const char *name,
                                json_t *value)
 {
@@ -165,13 +184,9 @@ static struct change change_of(const struct section *s, const char *name,
                                json_pack("{s:O}", name, value)};
     }
     if (s->id == SECTION_RULES) {
-        const char *kind = strrchr(to->list, '/') + 1;
-        json_t *body = to->key == NULL
-                           ? json_pack("{s:O}", kind, value)
-                           : json_pack("{s:[{s:s,s:O}]}", kind, to->key, key,
-                                       "rules", value);
-        return (struct change){"POST", mem_strdup(DATABASE "/import_rules"),
-                               body};
+        json_t *body = json_object();
+        add_rules(body, name, value);
+        return (struct change){"POST", mem_strdup(IMPORT_RULES), body};
     }
     json_t *body = json_copy(value);
     if (s->id == SECTION_STREAMS && json_object_get(s->stored, name) == NULL) {
@@ -190,9 +205,11 @@ static int refuse(const struct section *s, const char *name, const char *why)
 struct sender {
     const struct control *control;
     const struct section *section;
-    const char *query;
+    bool is_dry_run, removes;
     int (*answered)(void *ctx, const char *name, json_t *body);
     void *ctx;
+
+    const char *query;
     struct api_batch *batch;
     const char *names[API_BATCH_MAX];
     size_t count;
@@ -232,15 +249,10 @@ static void flush(struct sender *to)
     to->count = 0;
 }
 
-/* Is it the policy of one queue, or the rules of one user or client? The leader
- * removes rules one at a time, and others would have to wait for the batch. */
-static bool is_independent(const struct section *s, const char *name,
-                           const json_t *value)
+/* Is it the policy of one queue? */
+static bool is_independent(const struct section *s, const char *name)
 {
     struct topic_filter parsed;
-    if (s->id == SECTION_RULES) {
-        return value != NULL && source_of(s->id, name)->key != NULL;
-    }
     return s->id == SECTION_POLICIES &&
            topic_filter_parse(&parsed, bytes_str(name)) == 0 &&
            parsed.group.len > 0;
@@ -255,10 +267,78 @@ static void submit(struct sender *to, const char *name, json_t *value)
     mem_free(path);
     mem_free(change.path);
     to->names[to->count++] = name;
-    if (to->count == API_BATCH_MAX ||
-        !is_independent(to->section, name, value)) {
+    if (to->count == API_BATCH_MAX || !is_independent(to->section, name)) {
         flush(to);
     }
+}
+
+/* False if that has failed. Sending each list alone then names the causes. */
+static bool import_lists(struct sender *to, json_t *lists)
+{
+    char error[API_ERROR_SIZE];
+    struct api_reply r;
+    json_t *import = json_object();
+    const char *name = NULL;
+    json_t *rules = NULL;
+    json_object_foreach(lists, name, rules)
+    {
+        add_rules(import, name, rules);
+    }
+    char *path = mem_printf(IMPORT_RULES "%s", to->query);
+    bool imported =
+        api_call(&to->control->api, "POST", path, import, &r, error) == 0 &&
+        r.status < 300 && control_check(to->control, &r) == DONE;
+    for (void *it = json_object_iter(lists); imported && it != NULL;
+         it = json_object_iter_next(lists, it)) {
+        json_t *body = json_copy(r.body);
+        note_result(to, to->answered(to->ctx, json_object_iter_key(it), body));
+        json_decref(body);
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return imported;
+}
+
+static bool goes_on(const struct sender *to)
+{
+    return to->rc == DONE || (to->is_dry_run && to->rc != UNREACHABLE);
+}
+
+static void send_each(struct sender *to, json_t *entries)
+{
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(entries, name, value)
+    {
+        if (!is_independent(to->section, name)) {
+            flush(to);
+        }
+        if (goes_on(to)) {
+            submit(to, name, to->removes ? NULL : value);
+        }
+    }
+    flush(to);
+}
+
+static int send_all(struct sender *to, json_t *entries)
+{
+    bool are_lists = to->section->id == SECTION_RULES && !to->removes;
+    to->query = to->is_dry_run ? "?dry_run=true" : "";
+    to->batch = api_batch_create(&to->control->api);
+    for (void *it = json_object_iter(entries); it != NULL && goes_on(to);) {
+        json_t *part = json_object();
+        for (; it != NULL && json_object_size(part) < PART_MAX;
+             it = json_object_iter_next(entries, it)) {
+            json_object_set(part, json_object_iter_key(it),
+                            json_object_iter_value(it));
+        }
+        if (!are_lists || !import_lists(to, part)) {
+            send_each(to, part);
+        }
+        json_decref(part);
+    }
+    api_batch_destroy(to->batch);
+    return to->rc;
 }
 
 struct storing {
@@ -282,25 +362,11 @@ int section_store(const struct control *c, const struct section *s,
     struct storing storing = {s, stored, ctx};
     struct sender to = {.control = c,
                         .section = s,
-                        .query = "",
+                        .removes = json_is_null(json_object_iter_value(
+                            json_object_iter(definitions))),
                         .answered = note_stored,
-                        .ctx = &storing,
-                        .batch = api_batch_create(&c->api)};
-    const char *name = NULL;
-    json_t *value = NULL;
-    json_object_foreach(definitions, name, value)
-    {
-        value = json_is_null(value) ? NULL : value;
-        if (!is_independent(s, name, value)) {
-            flush(&to);
-        }
-        if (to.rc == DONE) {
-            submit(&to, name, value);
-        }
-    }
-    flush(&to);
-    api_batch_destroy(to.batch);
-    return to.rc;
+                        .ctx = &storing};
+    return send_all(&to, definitions);
 }
 
 /* ---- checking */
@@ -375,24 +441,24 @@ int section_check(const struct control *c, struct section *s)
 {
     struct sender to = {.control = c,
                         .section = s,
-                        .query = "?dry_run=true",
+                        .is_dry_run = true,
                         .answered = note_dry_run,
-                        .ctx = s,
-                        .batch = api_batch_create(&c->api)};
+                        .ctx = s};
+    json_t *different = json_object();
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(s->file, name, value)
     {
-        int rc = to.rc == UNREACHABLE ? to.rc : check_form(s, name, value);
+        int rc = check_form(s, name, value);
         note_result(&to, rc);
         if (rc == DONE &&
             !json_equal(value, json_object_get(s->stored, name))) {
-            submit(&to, name, value);
+            json_object_set(different, name, value);
         }
     }
-    flush(&to);
-    api_batch_destroy(to.batch);
-    return to.rc;
+    int rc = send_all(&to, different);
+    json_decref(different);
+    return rc;
 }
 
 json_t *section_result(const struct section *s, const char *name)

@@ -37,7 +37,8 @@ json_t *section_result(const struct section *s, const char *name);
 
 typedef void section_stored_fn(void *ctx, const struct section *s,
                                const char *name);
-/* Stores the definitions of an object in its order; null removes an entry.
+/* Stores the definitions of an object in its order, or removes them if all
+ * are null.
  * Those that cannot affect each other are sent together. It stops after the
  * first of these batches that has an error. `stored` may be NULL. */
 int section_store(const struct control *c, const struct section *s,
