@@ -9,7 +9,7 @@ import tier
 from api_case import ApiCase
 from harness import bulk_options, wait_until
 
-DELAYED = "/mqtt/delayed/messages"
+DELAYED, RETAINED = "/mqtt/delayed/messages", "/mqtt/retainer/messages"
 
 
 class SeekCase(ApiCase):
@@ -73,9 +73,11 @@ class PagesTest(SeekCase):
                 client.disconnect()
         self.client(names[1], clean=False, username="bob")
         self.call(204, "DELETE", f"/clients/{names[2]}/session")
+        wait_until(lambda: self.node.api(f"/api/v5/clients/{names[2]}")[0] == 404, 60, "its end")
         self.check("/clients?username=ann", "clientid", names[:1] + names[3:])
         self.check("/clients?username=bob", "clientid", names[1:2])
         self.check("/clients?username=ann&username=bob", "clientid", names[:2] + names[3:])
+        self.check("/clients?", "clientid", names[:2] + names[3:])
         self.check("/clients?username=nobody", "clientid", [])
         offline = "/clients?username=ann&conn_state=disconnected"
         wait_until(lambda: self.get(offline)["meta"]["count"] == 4, 60, "four have left")
@@ -94,6 +96,12 @@ class PagesTest(SeekCase):
         self.assertLessEqual(set(names), set(walked))
         self.check("/shared_groups?", "subscription", walked)
         self.check("/shared_policies?", "subscription", names)
+
+    def test_retained_messages(self):
+        topics = ["$app/state", *(f"state/{number}" for number in range(10))]
+        self.node.api("/api/v5/publish/bulk", "POST", [
+            {"topic": topic, "payload": "x", "qos": 1, "retain": True} for topic in topics])
+        self.check(RETAINED + "?", "topic", topics)
 
     def test_time_outs(self):
         names = [f"order-{number}" for number in range(14)]
@@ -145,12 +153,17 @@ class CostTest(SeekCase):
     def test_clients_of_a_user(self):
         self.check(lambda rows: [
             mqtt.Client(self.node.mqtt, f"device-{n}", clean=False, username="fleet").disconnect()
-            for n in rows], 8000, "/clients?username=fleet&page={last}")
+            for n in rows], 8000, "/clients?username=fleet&page={last}", "/clients?page={last}")
 
     def test_queues(self):
         worker = self.client("worker")
         self.check(lambda rows: worker.subscribe([f"$queue/jobs/{n}" for n in rows], 0), 50_000,
                    "/shared_groups?page={last}")
+
+    def test_retained_messages(self):
+        self.check(lambda rows: self.node.api("/api/v5/publish/bulk", "POST", [
+            {"topic": f"state/{n}", "payload": "x", "retain": True} for n in rows]), 10_000,
+            RETAINED + "?page={last}&with_count=true")
 
     def test_time_outs(self):
         self.check(lambda rows: self.call(200, "POST", "/publish/bulk", [

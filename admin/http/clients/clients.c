@@ -61,30 +61,26 @@ static bool look_at(void *ctx, const struct machine_session *s)
            !client_filter_fits(&c->filter, s) || !take(c, s);
 }
 
+static bool counts_by_index(const struct clients_job *c)
+{
+    return !client_filter_any(&c->filter) || client_filter_is_user(&c->filter);
+}
+
 static void list_run(void *owner, struct job *j)
 {
     struct clients_job *c = (struct clients_job *)j;
     const struct machine *m = replica_machine(owner);
     const struct bytes user = c->filter.username;
-    c->budget = HTTP_SLICE;
-    c->more = false;
-    if (user.len == 0) {
-        struct machine_counts counts;
-        machine_counts(m, &counts);
-        c->total = counts.sessions;
-        machine_sessions_list(m, c->after, look_at, c);
-        return;
-    }
-    bool seeks = c->matched == 0 && client_filter_is_user(&c->filter);
-    uint64_t skip = seeks ? c->page.skip : 0;
+    uint64_t skip = c->matched == 0 && counts_by_index(c) ? c->page.skip : 0;
     c->matched += skip;
     c->total = machine_user_sessions_count(m, user);
-    machine_user_sessions_list(m, user, c->after, skip, look_at, c);
-}
-
-static bool counts_by_index(const struct clients_job *c)
-{
-    return !client_filter_any(&c->filter) || client_filter_is_user(&c->filter);
+    c->budget = HTTP_SLICE;
+    c->more = false;
+    if (user.len > 0 || skip > 0) {
+        machine_user_sessions_list(m, user, c->after, skip, look_at, c);
+    } else { /* this saves a look-up for each */
+        machine_sessions_list(m, c->after, look_at, c);
+    }
 }
 
 /* Takes meta. */

@@ -90,6 +90,12 @@ static void list_run(void *owner, struct job *j)
     r->machine = replica_machine(owner);
     const struct retained *all = machine_retained(replica_machine(owner));
     r->total = retained_count(all);
+    bool lists_all = r->filter.len == 0 && j->request->scope == NULL &&
+                     retained_next_expiry(all) > replica_now_ms(owner);
+    if (lists_all && r->cursor.last.len == 0) {
+        r->seen = retained_cursor_skip(all, &r->cursor, r->page.skip);
+        r->count_until_ms = 0; /* the total is exact */
+    }
     retained_scan(all, buf_bytes(&r->filter), &r->cursor, HTTP_SLICE / 8,
                   replica_now_ms(owner), look_at, r);
 }

@@ -67,7 +67,7 @@ void machine_sessions_list(const struct machine *m, uint64_t after,
                            bool (*fn)(void *ctx,
                                       const struct machine_session *s),
                            void *ctx);
-/* The same for the clients of one user, whose name is not empty, from an index.
+/* The same for the clients of one user, or for all if `username` is empty.
  * It passes over the first `skip` of them. */
 void machine_user_sessions_list(const struct machine *m, struct bytes username,
                                 uint64_t after, uint64_t skip,

@@ -545,6 +545,18 @@ bool retained_cursor_passed(const struct retained_cursor *c,
     return last.len > 0 && upto_topic(item, &last);
 }
 
+uint64_t retained_cursor_skip(const struct retained *r,
+                              struct retained_cursor *c, uint64_t count)
+{
+    assert(c->last.len == 0);
+    count = count < r->topics.count ? count : r->topics.count;
+    if (count > 0) {
+        struct bytes last = topic_of(ordered_nth(&r->topics, count - 1));
+        buf_add(&c->last, last.p, last.len);
+    }
+    return count;
+}
+
 static struct ordered_pos scan_start(const struct retained *r,
                                      const struct retained_cursor *c)
 {

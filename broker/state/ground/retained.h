@@ -63,6 +63,10 @@ void retained_cursor_close(struct retained_cursor *c);
 /* Whether an unfinished lookup has gone past the topic of `item`. */
 bool retained_cursor_passed(const struct retained_cursor *c,
                             const struct retained_item *item);
+/* Lets a new lookup of RETAINED_ALL_TOPICS begin after so many of them, or at
+ * the end. Returns how many it has passed, including expired ones. */
+uint64_t retained_cursor_skip(const struct retained *r,
+                              struct retained_cursor *c, uint64_t count);
 /* As a filter: every topic. "#" skips those that start with '$'. */
 #define RETAINED_ALL_TOPICS ((struct bytes){0})
 /* Calls fn for at most `max` items whose topic matches `filter`, and looks at

@@ -189,6 +189,7 @@ struct session *session_register(struct machine *m, uint64_t id, bool durable,
     s->receive_max = UINT16_MAX;
     texts_set(s,
               (struct bytes[SESSION_TEXTS]){[SESSION_CLIENT_ID] = client_id});
+    session_users_add(&m->sessions, s);
     if (client_id.len > 0) {
         name_add(m, s);
     }
@@ -204,9 +205,8 @@ void session_set(struct machine *m, struct session *s,
                             [SESSION_USERNAME] = o->username,
                             [SESSION_PEER] = o->peer,
                             [SESSION_LISTENER] = o->listener};
-    session_users_remove(&m->sessions, s);
+    session_users_rename(&m->sessions, s, o->username);
     texts_set(s, texts);
-    session_users_add(&m->sessions, s);
     s->clean_start = o->clean_start;
     s->external_login = o->external_login && machine_level(m) >= OWNERS_LEVEL;
     s->name_checked =

@@ -66,6 +66,14 @@ static bool count_subscription(void *ctx, const struct machine_subscription *s)
     return true;
 }
 
+static bool is_under(const struct machine *m, const struct session *s,
+                     struct bytes user)
+{
+    return pairs_between(&m->sessions.by_user,
+                         session_users_key(user, s->row.key),
+                         session_users_key(user, s->row.key + 1)) == 1;
+}
+
 /* The indexes that the API's lists count with. */
 static const char *check_list_counts(const struct machine *m)
 {
@@ -76,12 +84,10 @@ static const char *check_list_counts(const struct machine *m)
         const struct bytes user = session_text(s, SESSION_USERNAME);
         machine_subscriptions_list(m, s->row.key, count_subscription,
                                    listed[s->durable != NULL]);
-        if (!s->ended && user.len > 0 &&
+        if (!s->ended &&
             !bridge_is_incoming_id(session_text(s, SESSION_CLIENT_ID))) {
-            EXPECT(pairs_between(&m->sessions.by_user,
-                                 session_users_key(user, s->row.key),
-                                 session_users_key(user, s->row.key + 1)) == 1);
-            users++;
+            EXPECT(is_under(m, s, user) && is_under(m, s, (struct bytes){0}));
+            users += user.len > 0 ? 2 : 1;
         }
     }
     EXPECT(m->sessions.by_user.count == users);
