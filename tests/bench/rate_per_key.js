@@ -19,8 +19,8 @@ async function main() {
   let done = 0;
   for (let slots = 0; slots < keys; slots += SLOTS) {
     await avocet.work("labels", async job => {
+      await sleep(INTERVAL_MS + 1 - Date.now() % INTERVAL_MS);
       starts[job.properties.store].push(performance.now());
-      await sleep(INTERVAL_MS);
       done++;
     }, {concurrency: SLOTS});
   }

@@ -1,6 +1,6 @@
 """Measures the guide's recipe for a rate per key: rate_per_key.py KEYS [JOBS_PER_KEY [NODES]]
 
-One Node.js process has a slot for each key, and each job takes 200 ms."""
+One Node.js process has a slot for each key, and each job waits for a multiple of 200 ms."""
 import json
 import pathlib
 import sys
