@@ -54,6 +54,15 @@ class SetCase(StepCase):
     def worker(self):
         return self.member(version=5)
 
+    def put(self, key, payload):
+        self.assertEqual(step(self.producer, f"{self.topic}/{key}", payload).reason, 0)
+
+    def change_filter(self):
+        """Returns the path of the old queue."""
+        old, self.group = self.path, f"$queue/{self.topic}/+"
+        self.path = "/shared_groups/" + urllib.parse.quote(self.group, safe="")
+        return old
+
     def reject(self, worker, job):
         worker.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", job.id, 0x80)))
 
@@ -137,8 +146,7 @@ class SetTest(SetCase):
     def test_the_jobs_stay_in_the_set_when_they_move_to_another_queue(self):
         self.declare()
         self.fill(20)
-        old, self.group = self.path, f"$queue/{self.topic}/+"
-        self.path = "/shared_groups/" + urllib.parse.quote(self.group, safe="")
+        old = self.change_filter()
         self.declare()
         self.call(200, "POST", old + "/move?undeclare=true", {"to": self.group})
         worker = self.worker()
@@ -221,9 +229,6 @@ class SetTest(SetCase):
 
 
 class LatestTest(SetCase):
-    def put(self, key, payload):
-        self.assertEqual(step(self.producer, f"{self.topic}/{key}", payload).reason, 0)
-
     def test_a_key_keeps_its_turn_in_memory_and_on_disk(self):
         self.declare(latest_only=True, prefetch=1)
         for version in range(3):
@@ -277,6 +282,42 @@ class LatestTest(SetCase):
         self.assertEqual(worker.message().payload, b"b2")
         self.assertIsNone(worker.message(0.2))
 
+    def test_a_dead_letter_is_outdated_although_its_queue_has_ended_meanwhile(self):
+        self.declare(latest_only=True)
+        self.put("a", "a1")
+        self.put("b", "b1")
+        worker = self.worker()
+        for job in [worker.message(ack=False) for _ in range(2)]:
+            self.reject(worker, job)
+        worker.close()
+        self.wait_for(unfinished=0, member_count=0)
+        self.call(200, "POST", self.path + "/delete?undeclare=true", {})
+        self.declare(latest_only=True)
+        worker = self.worker()
+        for key in "cdefgha":  # new topics clear the rows that are no longer needed
+            self.put(key, "2")
+            worker.message()
+        self.wait_for(unfinished=0)
+        self.call(200, "POST", self.path + "/dead_letters/replay", {})
+        self.assertEqual(worker.message().payload, b"b1")
+        self.assertIsNone(worker.message(0.2))
+
+    def test_a_slow_move_brings_no_job_that_a_finished_one_has_replaced(self):
+        self.declare(latest_only=True)
+        for key in [*range(2 * HEAD), "hot", "last"]:
+            self.put(key, f"old {key}")
+        old = self.change_filter()
+        self.declare(latest_only=True, max_messages=4, max_inflight=1)
+        worker = self.worker()
+        self.call(202, "POST", old + "/move?undeclare=true", {"to": self.group})
+        received, is_stored = [], False
+        while b"old last" not in received:
+            received.append(worker.message().payload)
+            is_stored = is_stored or step(self.producer, self.topic + "/hot", "new").reason == 0
+        self.assertEqual([payload for payload in received if payload in (b"old hot", b"new")],
+                         [b"new"])
+        self.assertEqual(len(received), 2 * HEAD + 2)
+
     def test_a_purge_takes_the_newer_jobs_but_no_later_one(self):
         self.declare(latest_only=True)
         for key in [*range(4 * HEAD)] * 2:
@@ -286,6 +327,17 @@ class LatestTest(SetCase):
         worker = self.worker()
         self.assertEqual(worker.message().payload, b"new")
         self.assertIsNone(worker.message(0.3))
+
+    def test_a_purge_takes_the_job_that_waits_for_a_running_one(self):
+        self.declare(latest_only=True)
+        worker = self.worker()
+        self.put("a", "running")
+        running = worker.message(ack=False)
+        self.put("a", "purged")
+        self.call(204, "POST", self.path + "/drain", {})
+        worker.ack(mqtt.PUBACK, running.id)
+        self.assertIsNone(worker.message(0.3))
+        self.assertEqual(self.get(self.path)["dropped"]["drained"], 1)
 
     def test_a_replaced_job_of_a_set_counts_as_cancelled(self):
         self.declare(latest_only=True)
@@ -305,6 +357,30 @@ class LatestTest(SetCase):
         self.assertEqual({int(answer.topic.split("/")[-1]): user_properties(answer)["job-failure"]
                           for answer in answers},
                          {index: ("replaced", "cancelled")[index % 2] for index in range(4 * HEAD)})
+
+
+class LargeJobsTest(SetCase):
+    options = (*SetCase.options, "max_queue_memory 8MiB")
+    KEYS, SIZE = 256, 256 << 10
+
+    def put_all(self, version):
+        for key in range(self.KEYS):
+            self.put(key, f"{key} v{version}".ljust(self.SIZE))
+
+    def test_newer_jobs_do_not_fill_the_memory(self):
+        self.declare(latest_only=True, prefetch=1)
+        self.put_all(1)
+        before_kb = self.node.rss_kb("RssAnon")
+        self.put_all(2)
+        self.put_all(3)
+        self.assertLess(self.node.rss_kb("RssAnon") - before_kb, self.KEYS * self.SIZE // 2 >> 10)
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving()
+        worker = self.worker()
+        self.assertCountEqual([worker.message().payload.decode().strip() for _ in range(self.KEYS)],
+                              [f"{key} v3" for key in range(self.KEYS)])
+        self.wait_for(unfinished=0)
 
 
 class RestartTest(SetCase):

@@ -120,6 +120,18 @@ class AnswerTest(AnswerCase):
         self.fail_next(worker, "mine")
         self.assertEqual(self.failure(), ("rejected", "mine"))
 
+    def test_a_move_that_drops_a_copy_does_not_answer(self):
+        self.declare()
+        successor = f"$queue/{self.topic}/#"
+        self.call(200, "PUT", "/shared_groups/" + urllib.parse.quote(successor, safe=""),
+                  {"declared": True})
+        self.enqueue()
+        self.call(200, "POST", self.path + "/move?undeclare=true", {"to": successor})
+        wait_until(lambda: self.node.api("/api/v5" + self.path)[0] == 404, PATIENCE_S, "the move")
+        self.assertIsNone(self.value())
+        self.worker(successor).message()
+        wait_until(lambda: self.value() == b"null", PATIENCE_S, "the empty result")
+
     def test_mistakes_are_refused(self):
         self.declare()
         for topic in "", "a/#", "$SYS/a", "a" * 1025:

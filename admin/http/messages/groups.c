@@ -114,7 +114,7 @@ static void get_run(void *owner, struct job *j)
     g->counts_only =
         scope_group_access(j->request->scope, m, group) == GROUP_COUNTS_ONLY;
     (void)stream_mismatch(group, g->mismatch);
-    g->left = group_depth(group);
+    g->left = group_depth(group) + group->newer_count;
     if (group->stream.filter.topics.len > 0 || group->stream.at.no_local) {
         g->unfiltered = group_unread(group);
     }

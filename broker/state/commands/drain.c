@@ -5,6 +5,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
 
@@ -44,6 +45,7 @@ uint64_t machine_drain_group(struct machine *m, struct group *g, size_t max)
     }
     handover_note_gap(g);
     drop_lanes(m, g);
+    latest_only_purge(m, g);
     uint64_t waiting = group_waiting(g);
     return waiting - groups_drain(m->groups, g, max);
 }

@@ -21,7 +21,7 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     (void)ctx;
     buf_add_u8(out, (key->lost_place ? LOST_PLACE : 0) |
                         (key->is_obsolete ? IS_OBSOLETE : 0) |
-                        (key->has_letter ? HAS_LETTER : 0) |
+                        (key->letter != 0 ? HAS_LETTER : 0) |
                         (key->newer != NULL ? HAS_NEWER : 0));
     buf_add_u64(out, key->digest.high);
     buf_add_u64(out, key->digest.low);
@@ -30,6 +30,9 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     buf_add_uvarint(out, key->letters_from);
     buf_add_uvarint(out, key->record);
     buf_add_u8(out, key->on_disk);
+    if (key->letter != 0) {
+        buf_add_uvarint(out, key->letter);
+    }
     if (key->newer != NULL) {
         const struct group_origin *origin = &key->newer->origin;
         buf_add_uvarint(out, key->newer->body->row.key);
@@ -61,12 +64,10 @@ void latest_close(struct latest *all)
     ordered_close(&all->lettered);
 }
 
-struct pair latest_digest(uint64_t group, struct bytes topic)
+/* Dead letters belong to the name, which a later group can have again. */
+struct pair latest_digest(const struct group *g, struct bytes topic)
 {
-    uint8_t scope[sizeof group];
-    (void)bytes_put_u64(scope, group);
-    return digest_of((struct delayed_owner){0}, bytes_of(scope, sizeof scope),
-                     topic);
+    return digest_of((struct delayed_owner){.name = g->name}, g->filter, topic);
 }
 
 static void insert(struct latest *all, struct latest_key *key)
@@ -77,7 +78,7 @@ static void insert(struct latest *all, struct latest_key *key)
         before = u64map_put(&all->by_digest, key->digest.low, key);
         assert(before == NULL);
     }
-    if (key->has_letter) {
+    if (key->letter != 0) {
         row_list_set(&all->lettered, &key->row, true);
     }
 }
@@ -105,18 +106,19 @@ struct latest_key *latest_find(const struct latest *all, struct pair digest)
 
 void latest_make_obsolete(struct latest *all, struct latest_key *key)
 {
-    latest_set_letter(all, key, false);
+    latest_set_letter(all, key, 0);
     if (!key->is_obsolete) {
         key->is_obsolete = true;
         (void)u64map_remove(&all->by_digest, key->digest.low);
     }
 }
 
-void latest_set_letter(struct latest *all, struct latest_key *key, bool exists)
+void latest_set_letter(struct latest *all, struct latest_key *key,
+                       uint64_t letter)
 {
     rows_touch(all->rows, &key->row);
-    key->has_letter = exists;
-    row_list_set(&all->lettered, &key->row, exists);
+    key->letter = letter;
+    row_list_set(&all->lettered, &key->row, letter != 0);
 }
 
 void latest_forget_records(struct latest *all)
@@ -159,8 +161,7 @@ struct latest_key *latest_load(struct latest *all, struct bodies *bodies,
     struct reader r = reader_of(value);
     unsigned flags = reader_u8(&r);
     struct latest_key key = {.lost_place = (flags & LOST_PLACE) != 0,
-                             .is_obsolete = (flags & IS_OBSOLETE) != 0,
-                             .has_letter = (flags & HAS_LETTER) != 0};
+                             .is_obsolete = (flags & IS_OBSOLETE) != 0};
     key.digest.high = reader_u64(&r);
     key.digest.low = reader_u64(&r);
     key.group = reader_uvarint(&r);
@@ -168,6 +169,7 @@ struct latest_key *latest_load(struct latest *all, struct bodies *bodies,
     key.letters_from = reader_uvarint(&r);
     key.record = reader_uvarint(&r);
     key.on_disk = reader_u8(&r);
+    key.letter = (flags & HAS_LETTER) != 0 ? reader_uvarint(&r) : 0;
     bool has_newer = (flags & HAS_NEWER) != 0;
     const struct latest_job newer =
         has_newer ? decode_newer(&r, bodies) : (struct latest_job){0};

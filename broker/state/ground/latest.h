@@ -1,5 +1,5 @@
 /* The rows of the policy `latest_only`, one for each group and topic that has
- * an unfinished job. model/latest_only.h has the rules.
+ * an unfinished job or a dead letter. model/latest_only.h has the rules.
  *
  * Needs LATEST_ONLY_LEVEL. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_LATEST_H
@@ -16,16 +16,16 @@ struct latest_job {
 
 struct latest_key {
     struct row row;           /* key: an id */
-    struct pair digest;       /* of the group and the topic */
-    uint64_t group;           /* its id */
+    struct pair digest;       /* of the group's name and the topic */
+    uint64_t group;           /* its id; the row can outlast it */
     uint64_t newest;          /* the number of the newest job's message */
     uint64_t letters_from;    /* dead letters with lower ids are outdated */
     struct latest_job *newer; /* NULL: none */
     uint64_t record;          /* lane_key() of the queued job's last record */
+    uint64_t letter;          /* and of the topic's last dead letter; 0: none */
     uint8_t on_disk;          /* its records; two while it moves */
     bool lost_place;  /* a newer job cannot take the queued job's place */
     bool is_obsolete; /* another row has the topic, and the job never runs */
-    bool has_letter;  /* a dead letter of the topic may exist */
 
     bool is_purged;            /* only until the end of the command */
     struct group_entry *entry; /* the queued job, if in memory; derived */
@@ -37,14 +37,15 @@ struct latest {
     struct u64map by_digest; /* those that are not obsolete, by digest.low */
     /* These two are by id. */
     struct ordered reviews;
-    struct ordered lettered; /* those with has_letter */
+    struct ordered lettered; /* those with a letter */
+    uint64_t large_bytes;    /* of the newer jobs of all groups; derived */
 };
 
 void latest_init(struct latest *all, struct rows *rs);
 /* Releases no body. */
 void latest_close(struct latest *all);
 
-struct pair latest_digest(uint64_t group, struct bytes topic);
+struct pair latest_digest(const struct group *g, struct bytes topic);
 /* No key may have the same digest.low, except obsolete ones. */
 struct latest_key *latest_add(struct latest *all, uint64_t id, uint64_t group,
                               struct pair digest);
@@ -52,7 +53,8 @@ struct latest_key *latest_add(struct latest *all, uint64_t id, uint64_t group,
 struct latest_key *latest_get(const struct latest *all, uint64_t id);
 struct latest_key *latest_find(const struct latest *all, struct pair digest);
 void latest_make_obsolete(struct latest *all, struct latest_key *key);
-void latest_set_letter(struct latest *all, struct latest_key *key, bool exists);
+void latest_set_letter(struct latest *all, struct latest_key *key,
+                       uint64_t letter);
 /* Sets `on_disk` of all keys to 0. */
 void latest_forget_records(struct latest *all);
 /* It must have no newer job. */

@@ -3,31 +3,46 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/levels.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/row_list.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/marks.h"
 #include "broker/state/model/side_lanes.h"
 
+#include <assert.h>
+
 /* Each new row looks at so many rows that stay for dead letters. */
 #define LETTER_PROBES 2U
+/* A newer job of up to so many bytes always waits in memory, since on disk it
+ * would need a second row. Larger ones may take this fraction of
+ * queue_memory_max, and each group has a little room beyond that. */
+#define SMALL_JOB_BYTES     1024U
+#define LARGE_BYTES_DIVISOR 4U
+#define LARGE_BYTES_FLOOR   (256U << 10)
 
 static void review_later(struct machine *m, struct latest_key *key)
 {
     row_list_set(&m->latest.reviews, &key->row, true);
 }
 
-static bool has_job(const struct latest_key *key)
-{
-    return key->entry != NULL || key->on_disk > 0 || key->newer != NULL;
-}
-
 /* ---- the newer job, which keeps its group from ending */
+
+static size_t large_bytes_of(const struct body *body)
+{
+    const struct message *msg = body->message;
+    size_t bytes =
+        (size_t)msg->topic_len + msg->properties_len + msg->payload_len;
+    return bytes > SMALL_JOB_BYTES ? bytes : 0;
+}
 
 static void count_newer(struct machine *m, const struct latest_key *key)
 {
     (void)body_ref(key->newer->body);
-    groups_get(m->groups, key->group)->newer_count++;
+    struct group *g = groups_get(m->groups, key->group);
+    g->newer_count++;
+    g->newer_bytes += large_bytes_of(key->newer->body);
+    m->latest.large_bytes += large_bytes_of(key->newer->body);
     job_sets_note_newer(&m->sets, key->newer->origin.marks.set, true);
 }
 
@@ -38,7 +53,10 @@ static struct latest_job take_newer(struct machine *m, struct latest_key *key)
     struct latest_job job = *key->newer;
     mem_free(key->newer);
     key->newer = NULL;
-    groups_get(m->groups, key->group)->newer_count--;
+    struct group *g = groups_get(m->groups, key->group);
+    g->newer_count--;
+    g->newer_bytes -= large_bytes_of(job.body);
+    m->latest.large_bytes -= large_bytes_of(job.body);
     job_sets_note_newer(&m->sets, job.origin.marks.set, false);
     job.origin.marks.latest = key->row.key;
     return job;
@@ -55,16 +73,25 @@ static void drop_newer(struct machine *m, struct latest_key *key,
 
 /* ---- new jobs */
 
-/* Apply does not learn which dead letters are deleted, only that all are. */
+/* The lane whose range includes this lane_key(), or NULL. */
+static const struct lane *lane_around(const struct machine *m, uint64_t record)
+{
+    const struct lane *lane = lanes_get(m->lanes, (uint32_t)(record >> 32U));
+    return lane != NULL && (uint32_t)record - lane->front < lane_span(lane)
+               ? lane
+               : NULL;
+}
+
+/* Apply does not learn which dead letters are deleted, only where their list
+ * begins. */
 static void probe_letters(struct machine *m, uint64_t draw)
 {
     const struct ordered *lettered = &m->latest.lettered;
     for (unsigned i = 0; i < LETTER_PROBES && lettered->count > 0; i++) {
         struct latest_key *key =
             ordered_nth(lettered, (draw + i) % lettered->count);
-        const struct group *g = groups_get(m->groups, key->group);
-        if (g == NULL || group_letters(m->lanes, g) == NULL) {
-            latest_set_letter(&m->latest, key, false);
+        if (lane_around(m, key->letter) == NULL) {
+            latest_set_letter(&m->latest, key, 0);
             review_later(m, key);
         }
     }
@@ -73,22 +100,77 @@ static void probe_letters(struct machine *m, uint64_t draw)
 /* A purge takes the lane from its group long before the records are removed. */
 static bool is_in_backlog(const struct machine *m, const struct latest_key *key)
 {
-    const struct lane *lane =
-        lanes_get(m->lanes, (uint32_t)(key->record >> 32U));
-    return lane != NULL && lane_is_of_group(lane) &&
-           (uint32_t)key->record - lane->front < lane_span(lane);
+    const struct lane *lane = lane_around(m, key->record);
+    return lane != NULL && lane_is_of_group(lane);
+}
+
+/* Gives the topic a new row. The old row's job never runs, but is dropped only
+ * when it leaves its lane, which may take hours. */
+static struct latest_key *renew(struct machine *m, struct latest_key *old)
+{
+    assert(old->newer == NULL);
+    uint64_t letter = old->letter;
+    latest_make_obsolete(&m->latest, old);
+    struct latest_key *key =
+        latest_add(&m->latest, machine_new_id(m), old->group, old->digest);
+    key->newest = old->newest;
+    key->letters_from = old->letters_from;
+    latest_set_letter(&m->latest, key, letter);
+    review_later(m, old);
+    review_later(m, key);
+    return key;
+}
+
+/* A group that moves its jobs to `g` does not get this new one. Its own job of
+ * the topic could arrive when `g` has finished and forgotten the new one. */
+static void replace_in_predecessors(struct machine *m, const struct group *g,
+                                    const struct body *body)
+{
+    const struct ordered *handing = handover_groups(m->groups);
+    const struct group *from = NULL;
+    for (struct ordered_pos pos = ordered_first();
+         (from = ordered_at(handing, pos)) != NULL;
+         pos = ordered_next(handing, pos)) {
+        if (from->life.handover.successor != g->row.key) {
+            continue;
+        }
+        const struct pair digest =
+            latest_digest(from, message_topic(body->message));
+        struct latest_key *key = latest_find(&m->latest, digest);
+        if (key == NULL || key->digest.high != digest.high ||
+            key->newest >= body->row.key ||
+            !(key->entry != NULL ? key->entry->body != body
+                                 : key->on_disk > 0 && is_in_backlog(m, key))) {
+            continue;
+        }
+        if (key->newer != NULL) {
+            drop_newer(m, key, GROUP_DROP_REPLACED);
+        }
+        (void)renew(m, key);
+    }
+}
+
+/* A topic that has had a newer job may exceed the bounds, so that one that
+ * changes all the time does not lose its turn to others. */
+static bool has_memory_for(const struct machine *m, const struct group *g,
+                           const struct body *body, bool had_newer)
+{
+    uint64_t factor = had_newer ? 2 : 1;
+    return large_bytes_of(body) == 0 ||
+           g->newer_bytes < factor * LARGE_BYTES_FLOOR ||
+           m->latest.large_bytes <
+               factor * (backlog_memory_max(m) / LARGE_BYTES_DIVISOR);
 }
 
 bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
                        struct group_origin *origin)
 {
-    const struct pair digest =
-        latest_digest(g->row.key, message_topic(body->message));
+    const struct pair digest = latest_digest(g, message_topic(body->message));
     struct latest_key *key = latest_find(&m->latest, digest);
     if (key == NULL) {
         probe_letters(m, digest.high);
         key = latest_add(&m->latest, machine_new_id(m), g->row.key, digest);
-    } else if (key->digest.high != digest.high || key->group != g->row.key) {
+    } else if (key->digest.high != digest.high) {
         return true; /* another topic must not be replaced */
     }
     bool is_replay = origin->replays != 0;
@@ -97,17 +179,26 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
         marks_drop_job(m, g, body, origin->marks, GROUP_DROP_REPLACED);
         return false;
     }
+    if (!is_replay) {
+        replace_in_predecessors(m, g, body);
+    }
+    bool had_newer = key->newer != NULL;
+    if (had_newer) {
+        drop_newer(m, key, GROUP_DROP_REPLACED);
+    }
     rows_touch(m->rows, &key->row);
+    key->group = g->row.key;
     key->newest = is_replay ? key->newest : body->row.key;
     key->letters_from = (is_replay ? origin->replays : m->last_id) + 1;
     review_later(m, key);
-    if (!has_job(key)) {
+    if (key->entry == NULL && key->on_disk > 0 &&
+        !has_memory_for(m, g, body, had_newer)) {
+        key = renew(m, key);
+    }
+    if (key->entry == NULL && key->on_disk == 0) {
         key->lost_place = false;
         origin->marks.latest = key->row.key;
         return true;
-    }
-    if (key->newer != NULL) {
-        drop_newer(m, key, GROUP_DROP_REPLACED);
     }
     key->lost_place |= key->on_disk > 0 && !is_in_backlog(m, key);
     key->newer =
@@ -127,6 +218,25 @@ struct body *latest_only_exchange(struct machine *m, struct group *g,
     const struct latest_job newer = take_newer(m, key);
     *job = (struct lane_job){.origin = newer.origin, .id = job->id};
     return newer.body;
+}
+
+void latest_only_purge(struct machine *m, const struct group *g)
+{
+    if (g->newer_count == 0) {
+        return;
+    }
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *member =
+            container_of(it, const struct group_member, link);
+        LIST_FOREACH_LINK (held, &member->entries) {
+            const struct group_entry *e =
+                container_of(held, const struct group_entry, link);
+            struct latest_key *key = latest_get(&m->latest, e->marks.latest);
+            if (key != NULL && key->newer != NULL) {
+                drop_newer(m, key, GROUP_DROP_DRAINED);
+            }
+        }
+    }
 }
 
 bool latest_only_is_replaced(const struct machine *m, uint64_t mark)
@@ -186,11 +296,13 @@ void latest_only_note_record(struct machine *m, uint64_t mark,
     }
 }
 
-void latest_only_note_letter(struct machine *m, uint64_t mark)
+void latest_only_note_letter(struct machine *m, const struct group_entry *e)
 {
-    struct latest_key *key = latest_get(&m->latest, mark);
+    struct latest_key *key = latest_get(&m->latest, e->marks.latest);
     if (key != NULL && !key->is_obsolete) {
-        latest_set_letter(&m->latest, key, true);
+        const struct lane *list = group_letters(m->lanes, e->group);
+        assert(list != NULL);
+        latest_set_letter(&m->latest, key, lane_key(list, list->back - 1));
         if (key->newer != NULL) {
             key->letters_from = m->last_id + 1;
         }
@@ -225,20 +337,6 @@ static void replace_entry(struct machine *m, struct latest_key *key)
     groups_settle(m->groups, g);
 }
 
-/* The queued job is dropped when it leaves its lane, which may take hours. */
-static void bypass_record(struct machine *m, struct latest_key *old)
-{
-    const struct latest_job job = take_newer(m, old);
-    bool has_letter = old->has_letter;
-    latest_make_obsolete(&m->latest, old);
-    struct latest_key *key =
-        latest_add(&m->latest, machine_new_id(m), old->group, old->digest);
-    key->newest = old->newest;
-    key->letters_from = old->letters_from;
-    latest_set_letter(&m->latest, key, has_letter);
-    append(m, key, job);
-}
-
 /* This must change nothing if it is repeated: a load reviews further rows. */
 static void review(struct machine *m, struct latest_key *key)
 {
@@ -251,7 +349,8 @@ static void review(struct machine *m, struct latest_key *key)
         }
     } else if (key->on_disk > 0) {
         if (key->newer != NULL && key->lost_place) {
-            bypass_record(m, key);
+            const struct latest_job job = take_newer(m, key);
+            append(m, renew(m, key), job);
         }
     } else if (key->newer != NULL && is_purged) {
         drop_newer(m, key, GROUP_DROP_DRAINED);
@@ -259,7 +358,7 @@ static void review(struct machine *m, struct latest_key *key)
         review_later(m, key);
     } else if (key->newer != NULL) {
         append(m, key, take_newer(m, key));
-    } else if (!key->has_letter) {
+    } else if (key->letter == 0) {
         latest_remove(&m->latest, key);
     }
 }

@@ -8,8 +8,10 @@
  *   is held by a member       when it ends or comes back
  *   waits after an attempt    at once, at the end of the queue
  *
- * So a topic keeps its turn however often it changes. Its row also outlasts the
- * last job while a replay could bring back an older one.
+ * So a topic keeps its turn however often it changes. The exception is a large
+ * job for which there is no memory: it goes to the end of the queue. A topic's
+ * row also outlasts its last job, and its group, while a replay could bring
+ * back an older job.
  *
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_MODEL_LATEST_ONLY_H
@@ -36,6 +38,8 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
 struct body *latest_only_exchange(struct machine *m, struct group *g,
                                   const struct body *body,
                                   struct lane_job *job);
+/* For a purge: drops the newer jobs that wait for one that a member holds. */
+void latest_only_purge(struct machine *m, const struct group *g);
 /* Has a newer job replaced the one with this mark? */
 bool latest_only_is_replaced(const struct machine *m, uint64_t mark);
 
@@ -52,7 +56,7 @@ void latest_only_note_record(struct machine *m, uint64_t mark,
                              const struct lane *lane, uint32_t position,
                              bool is_added);
 /* After its dead letter is stored. */
-void latest_only_note_letter(struct machine *m, uint64_t mark);
+void latest_only_note_letter(struct machine *m, const struct group_entry *e);
 
 /* At the end of a command: moves the newer jobs that can go on. */
 void latest_only_review(struct machine *m);

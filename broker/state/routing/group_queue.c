@@ -16,6 +16,7 @@
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
@@ -197,8 +198,10 @@ static void on_dropped(void *ctx, const struct group_entry *e,
         job_sets_note_cancelled(&m->sets, e->marks.set);
     }
     history_note_entry_drop(m, e, why);
-    job_ends_note_failure(m, e->group, e->body->message, group_drop_name(why),
-                          groups_last_error(e));
+    if (!handover_is_copy(e)) { /* otherwise the successor answers */
+        job_ends_note_failure(m, e->group, e->body->message,
+                              group_drop_name(why), groups_last_error(e));
+    }
 }
 
 /* ---- the history */
@@ -465,7 +468,7 @@ static bool on_bury(void *ctx, const struct group_entry *e,
              e->group->policy.dead_letter.len > 0 && is_cycle(m, e);
     if (keeps) {
         keep_letter(m, e, cause);
-        latest_only_note_letter(m, e->marks.latest);
+        latest_only_note_letter(m, e);
     }
     if (!publish_letter(m, e, cause->reason) && !keeps) {
         return false;

@@ -403,7 +403,7 @@ void sets_witness_level(void *m, const struct cluster_entry *e)
 
 static void check_key(void *ctx, const struct row *row)
 {
-    if (!container_of(row, const struct latest_key, row)->has_letter) {
+    if (container_of(row, const struct latest_key, row)->letter == 0) {
         sim_fail("T6: the row of a topic outlasts its jobs");
     }
 }

@@ -1,4 +1,5 @@
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/store/row_list.h"
 
 #include "base/hash.h"
 #include "base/mem.h"
@@ -79,6 +80,7 @@ void groups_destroy(struct groups *gs)
     u64map_close(&gs->members);
     u64map_close(&gs->suspects);
     ordered_close(&gs->readers);
+    ordered_close(&gs->handing);
     ordered_close(&gs->vacant);
     groups_incidents_close(gs);
     id_index_close(&gs->entries);
@@ -336,6 +338,7 @@ void groups_group_review(struct groups *gs, struct group *g)
     groups_stream_end(gs, g);
     hashmap_remove(&gs->by_name, &g->node);
     groups_sorted_remove(gs, g);
+    row_list_set(&gs->handing, &g->row, false);
     (void)u64map_remove(&gs->by_id, g->row.key);
     groups_group_disarm(gs, g);
     rows_remove(gs->rows, &g->row);

@@ -255,6 +255,7 @@ struct group {
     uint64_t window_bytes;   /* of each member; depends on the level */
     uint64_t entry_count;    /* waiting and assigned */
     uint64_t newer_count;    /* jobs in ground/latest.h; derived */
+    uint64_t newer_bytes;    /* of the large ones of those; derived */
     struct wheel_item timer; /* not after the next message's end */
     uint32_t filter_place; /* among its filter's groups, from 1; 0: in none. For
                               the machine */

@@ -5,6 +5,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/store/row_list.h"
 
 #include <assert.h>
 
@@ -125,6 +126,31 @@ enum handover_fate handover_fate_of(const struct group *successor,
     return may_lack || keeps_copies ? HANDOVER_REST : HANDOVER_COPY;
 }
 
+/* NULL if it has none, or if that one has ended. */
+static struct group *successor_of(const struct group *g)
+{
+    struct group *successor = groups_get(g->groups, g->life.handover.successor);
+    return successor != NULL && successor->durable ? successor : NULL;
+}
+
+static enum handover_fate fate_of_entry(const struct group_entry *e)
+{
+    const struct message_parts message = message_parts_of(e->body->message);
+    return handover_fate_of(successor_of(e->group),
+                            e->group->life.handover.keeps_copies,
+                            e->body->row.key, &message);
+}
+
+bool handover_is_copy(const struct group_entry *e)
+{
+    return e->group->life.handover.active && fate_of_entry(e) == HANDOVER_COPY;
+}
+
+const struct ordered *handover_groups(const struct groups *gs)
+{
+    return &gs->handing;
+}
+
 /* ---- changes */
 
 void handover_begin(struct group *g, const struct group *successor,
@@ -145,6 +171,7 @@ void handover_begin(struct group *g, const struct group *successor,
             .discards = discards,
             .keeps_copies =
                 successor != NULL && handover_has_worked_beside(g, successor)};
+        row_list_set(&gs->handing, &g->row, true);
     }
     gs->events.changed(gs->events.ctx, g, NULL, true);
 }
@@ -196,6 +223,7 @@ void handover_cancel(struct group *g)
     if (g->life.handover.active) {
         rows_touch(g->groups->rows, &g->row);
         g->life.handover = (struct group_handover){0};
+        row_list_set(&g->groups->handing, &g->row, false);
         groups_group_arm(g->groups, g);
     }
 }
@@ -226,13 +254,10 @@ void handover_entry(struct groups *gs, struct group_entry *e)
 {
     const struct group_handover *h = &e->group->life.handover;
     assert(h->active && e->member == NULL);
-    struct group *successor = groups_get(gs, h->successor);
-    successor = successor != NULL && successor->durable ? successor : NULL;
+    struct group *successor = successor_of(e->group);
     /* Jobs that were meant for a successor that has ended are not discarded. */
     bool discards = h->discards && (successor != NULL || h->successor == 0);
-    const struct message_parts message = message_parts_of(e->body->message);
-    enum handover_fate fate = handover_fate_of(successor, h->keeps_copies,
-                                               e->body->row.key, &message);
+    enum handover_fate fate = fate_of_entry(e);
     if (fate == HANDOVER_MOVES) {
         move(gs, e, successor);
     } else if (fate == HANDOVER_COPY || discards) {

@@ -48,6 +48,10 @@ enum handover_fate {
 enum handover_fate handover_fate_of(const struct group *successor,
                                     bool keeps_copies, uint64_t id,
                                     const struct message_parts *message);
+/* Is the entry's group in a handover, in which its fate is HANDOVER_COPY? */
+bool handover_is_copy(const struct group_entry *e);
+/* The groups that are in a handover, by id. */
+const struct ordered *handover_groups(const struct groups *gs);
 
 /* Needs HANDOVER_ALLOWED. Call groups_settle() afterwards. */
 void handover_begin(struct group *g,

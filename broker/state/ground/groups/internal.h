@@ -61,6 +61,7 @@ struct groups {
     uint64_t revocation;    /* numbers them: struct group_key */
     struct u64map suspects; /* sessions that hold one: see suspects.c */
     struct ordered readers; /* of streams, by id */
+    struct ordered handing; /* groups in a handover, by id */
     struct ordered vacant;  /* these two: see linger.c */
     size_t vacant_bytes;
     uint64_t error_bytes; /* see failures.h */

@@ -5,6 +5,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/store/row_list.h"
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/ground/groups/substitute.h"
 
@@ -445,6 +446,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->is_job_queue = rotors.is_job_queue;
     g->is_in_crash_loop = rotors.is_in_crash_loop;
     g->life = rotors.life;
+    row_list_set(&gs->handing, &g->row, g->life.handover.active);
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
     g->stream.at = rotors.stream.at;
