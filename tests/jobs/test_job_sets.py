@@ -228,6 +228,29 @@ class SetTest(SetCase):
         self.wait_for(depth=0)
 
 
+class IdleQueueTest(SetCase):
+    options = ()
+
+    def test_cancelled_jobs_on_disk_share_their_commits(self):
+        def get(path):
+            return self.node.api("/api/v5" + path)[1]
+
+        self.declare()
+        self.open(2020)
+        for index in range(20):  # these fill the queue's memory
+            step(self.producer, self.topic, "x" * 1_000_000, job_set=self.name, job_set_index=index)
+        for index in range(20, 2020):
+            self.assertEqual(self.add(index).reason, 0)
+            if index == 2000:
+                step(self.producer, self.topic, "kept")
+        before = get("/cluster")["applied_index"]
+        self.cancel()
+        wait_until(lambda: get(self.path)["unfinished"] == 1, PATIENCE_S, "the jobs are dropped")
+        self.assertLess(get("/cluster")["applied_index"] - before, 40)
+        self.assert_follow_up("cancelled", 2020, cancelled=2020)
+        self.assertEqual(self.worker().message().payload, b"kept")
+
+
 class LatestTest(SetCase):
     def test_a_key_keeps_its_turn_in_memory_and_on_disk(self):
         self.declare(latest_only=True, prefetch=1)

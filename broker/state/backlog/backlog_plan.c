@@ -176,7 +176,13 @@ static bool plan_refill(const struct machine *m, struct lane *lane,
         return backlog_side_plan(m, lane, now_ms, range);
     }
     struct head_size room = head_room(m, lane);
-    if (room.count > 0) {
+    /* The head of an idle queue is tiny, but these jobs do not stay there. */
+    const struct head_size usual = backlog_refill_size(m);
+    if (room.count > 0 && room.count < usual.count / 2 && lane->cancels) {
+        range->span = (uint32_t)min_u64(range->span, usual.count);
+        range->max_bytes = usual.bytes;
+        range->purpose = REFILL_CANCELLED;
+    } else if (room.count > 0) {
         bool fits = lane->count < room.count && lane->bytes < room.bytes &&
                     !held_key_is_incoming(lane->topic_key);
         range->span = (uint32_t)min_u64(range->span, room.count);
@@ -407,6 +413,7 @@ struct building {
     bool only_left_behind; /* REFILL_TRIM: see struct letter_ageing */
     bool met_live;         /* REFILL_TRIM: it stopped at a record that stays */
     bool rotates;          /* REFILL_TRIM: live records move to the end */
+    bool only_cancelled;   /* REFILL_HEAD: it was planned as REFILL_CANCELLED */
     uint64_t live_ms;      /* the time of that record */
     struct letter_flood flood;
 };
@@ -465,6 +472,18 @@ static bool is_not_due(struct building *b, const struct lane_item *item)
     return !lane->side->draining;
 }
 
+/* Does the run stop at this job, because its set is not cancelled? */
+static bool ends_cancelled(struct building *b, const struct lane_item *item)
+{
+    if (b->run.action != REFILL_HEAD || b->lane->kind != LANE_GROUP) {
+        return false;
+    }
+    uint64_t id = item->receipt.marks.set;
+    const struct job_set *set = id != 0 ? job_sets_get(&b->m->sets, id) : NULL;
+    b->lane->cancels = set != NULL && set->is_cancelled;
+    return b->only_cancelled && !b->lane->cancels;
+}
+
 /* False if this round may ask for no more authorizations. */
 static bool prepare_replay(struct building *b, const struct lane_item *item)
 {
@@ -507,7 +526,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
                                      : b->bytes_left == 0) {
         return false;
     }
-    if (is_not_due(b, item)) {
+    if (is_not_due(b, item) || ends_cancelled(b, item)) {
         return false;
     }
     if (b->run.action == REFILL_SEARCH &&
@@ -561,6 +580,8 @@ static void begin_run(struct building *b, const struct machine *m,
         .lane = range->lane,
         .action = b->rotates ? REFILL_TRIM : (enum refill_action)range->purpose,
         .from = range->from};
+    b->only_cancelled = range->purpose == REFILL_CANCELLED;
+    b->run.action = b->only_cancelled ? REFILL_HEAD : b->run.action;
     b->run_offset = b->runs.len;
     refill_put_run(&b->runs, &b->run);
     b->met_live = false;

@@ -27,7 +27,8 @@ enum refill_action {
     /* These are only the purposes of ranges. */
     REFILL_COPY,  /* see stream_copy.h */
     REFILL_INDEX, /* these two: see letter_shares.h */
-    REFILL_ROTATE
+    REFILL_ROTATE,
+    REFILL_CANCELLED /* a REFILL_HEAD of only the jobs of cancelled sets */
 };
 /* struct command_refill.runs is a list of these, each followed by `count`
  * records: a receipt and, if the message is needed, the value. */

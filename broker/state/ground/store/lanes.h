@@ -99,6 +99,7 @@ struct lane {
     bool trim_due;
     bool trimming; /* the last look found only records to trim */
     bool searched; /* the last look was for a request */
+    bool cancels;  /* the last refill ended with a job of a cancelled set */
 
     struct lane_buffer buffer; /* not replicated */
 };
