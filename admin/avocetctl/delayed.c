@@ -86,11 +86,12 @@ static void add_progress(json_t *row)
     const json_t *set = json_object_get(row, "job_set");
     json_int_t size = json_integer_value(json_object_get(set, "size"));
     json_int_t left = json_integer_value(json_object_get(set, "unfinished"));
-    if (set != NULL) {
+    const char *state = json_string_value(json_object_get(set, "state"));
+    if (state != NULL) {
         json_object_set_new(row, "jobs",
-                            json_sprintf("%lld of %lld",
+                            json_sprintf("%lld of %lld, %s",
                                          (long long)(size - left),
-                                         (long long)size));
+                                         (long long)size, state));
     }
 }
 

@@ -139,6 +139,15 @@ static const struct {
                         "job-set-index: add the jobs in order, from 0 to the "
                         "set's size less 1; an earlier one may have been "
                         "refused"},
+    [STEP_SET_OTHER_JOBS] = {REASON_TOPIC_NAME_INVALID,
+                             "job-set: a repeat differs from the jobs that "
+                             "the set has; repeat the same jobs in the same "
+                             "order, each with the same dedup-id or payload, "
+                             "or cancel the set and use a new name"},
+    [STEP_SET_TOO_OLD] = {REASON_TOPIC_NAME_INVALID,
+                          "job-set: the set is too old for latest_only, which "
+                          "has forgotten newer jobs; cancel it, and open a "
+                          "new one with current data"},
     [STEP_SET_AMBIGUOUS] = {REASON_TOPIC_NAME_INVALID,
                             "job-set: several queues store this topic, but a "
                             "set counts one; use a topic of a single queue"},

@@ -80,6 +80,8 @@ enum step_refusal {
     STEP_SET_LEVEL,
     STEP_SET_NOT_OPEN,
     STEP_SET_INDEX,
+    STEP_SET_OTHER_JOBS,
+    STEP_SET_TOO_OLD,
     STEP_SET_AMBIGUOUS,
     STEP_SET_NAME_IN_USE, /* it may be no step */
     STEP_REFUSALS

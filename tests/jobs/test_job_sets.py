@@ -66,15 +66,19 @@ class SetCase(StepCase):
     def reject(self, worker, job):
         worker.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", job.id, 0x80)))
 
-    def assert_follow_up(self, state, size, added=None, done=0, failed=0, cancelled=0):
+    def assert_follow_up(self, state, size, added=None, done=0, failed=0, cancelled=0,
+                         of_api=False):
         job = self.finisher.message()
         self.assertEqual(job.payload, b"then")
         counts = {"size": size, "added": size if added is None else added, "done": done,
                   "failed": failed, "cancelled": cancelled,
                   "unfinished": size - done - failed - cancelled}
-        self.assertEqual(user_properties(job), {
-            "set-name": self.name, "set-state": state,
-            **{"set-" + name: str(count) for name, count in counts.items()}})
+        expected = {"set-state": state,
+                    **{"set-" + name: str(count) for name, count in counts.items()}}
+        self.assertEqual(user_properties(job), {"set-name": self.name, **expected})
+        if not of_api:  # then the name has another owner
+            self.assertEqual(annotations(step(self.connect(), self.done, "", job_set=self.name)),
+                             expected)
         self.assertIsNone(self.finisher.message(0.1))
 
 
@@ -112,6 +116,44 @@ class SetTest(SetCase):
         self.assert_follow_up("finished", 3, done=3)
         self.assertEqual(annotations(self.open(3))["schedule-state"], "fired")
         self.assert_refused(self.add(0), NOT_PENDING, "fired")
+
+    def test_a_repeat_with_other_jobs_is_refused(self):
+        def send(index, payload, **properties):
+            return step(self.producer, self.topic + "/a", payload, job_set=self.name,
+                        job_set_index=index, **properties)
+
+        self.declare()
+        self.open(4)
+        self.assertEqual([send(0, "a").reason, send(1, "b").reason], [0, 0])
+        send(0, "b")
+        for index, payload in (1, "a"), (1, "a"), (2, "c"):
+            self.assert_refused(send(index, payload), MALFORMED, "same order")
+        for time_sent in "noon", "night":  # With a key, the payload may differ.
+            self.assertEqual([send(0, "a").reason, send(1, "b").reason,
+                              send(2, time_sent, dedup_id="c").reason], [0, 0, 0])
+        self.assertEqual(send(3, "d").reason, 0)
+        send(0, "a"), send(1, "b"), send(2, "noon", dedup_id="other")
+        self.assert_refused(send(3, "d"), MALFORMED, "same order")
+        worker = self.worker()
+        self.assertEqual([worker.message().payload for _ in range(4)], [b"a", b"b", b"noon", b"d"])
+        self.assert_follow_up("finished", 4, done=4)
+
+    def test_the_history_has_the_cancellation_and_the_counts(self):
+        self.declare()
+        self.fill(3)
+        worker = self.worker()
+        jobs = [worker.message(ack=False) for _ in range(3)]
+        self.cancel()
+        self.cancel()
+        self.assertIn("0 of 3, cancelled",
+                      ctl(self.node, "timeouts", "list", "--name", self.name).stdout)
+        for job in jobs:
+            worker.ack(mqtt.PUBACK, job.id)
+        self.assert_follow_up("cancelled", 3, done=3)
+        self.assertEqual(annotations(self.open(3))["schedule-state"], "cancelled")
+        self.assertRegex(ctl(self.node, "timeouts", "history", self.name).stdout,
+                         r"scheduled .*\n.* cancelled .*\n.* fired .*job set cancelled: "
+                         r"3 of 3 added, 3 done, 0 failed, 0 cancelled, 0 unfinished")
 
     def test_an_empty_set_ends_at_once(self):
         self.open(0)
@@ -224,7 +266,7 @@ class SetTest(SetCase):
         self.assertRegex(ctl(self.node, "timeouts", "list", "--name", self.name).stdout,
                          r"\b0 of 3\b")
         self.call(204, "DELETE", path)
-        self.assert_follow_up("cancelled", 3, added=2, cancelled=3)
+        self.assert_follow_up("cancelled", 3, added=2, cancelled=3, of_api=True)
         self.wait_for(depth=0)
 
 

@@ -50,8 +50,9 @@ const pinOf = (m) => ({
 
 /* ---- the list */
 
-const progressOf = ({size, unfinished, failed}) => [
+const progressOf = ({state, size, unfinished, failed}) => [
   badge(t("jobset.progress", {ended: number(size - unfinished), size: number(size)}), "blue"),
+  state === "cancelled" && [" ", badge(t("jobset.cancelled"))],
   failed > 0 && [" ", badge(t("jobset.failed", {n: number(failed)}), "bad")],
 ];
 

@@ -665,6 +665,7 @@ export default {
   "policy.redeliver_qos2": "Redeliver unconfirmed QoS 2 jobs",
   "policy.latest_only": "Latest only: a job replaces the waiting one of its topic",
   "jobset.progress": "{ended} of {size} jobs",
+  "jobset.cancelled": "Cancelled",
   "jobset.failed": "{n} failed",
   "lookup.title": "Find a job",
   "lookup.id": "Deduplication key or job id",

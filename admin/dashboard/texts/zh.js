@@ -665,6 +665,7 @@ export default {
   "policy.redeliver_qos2": "重新投递未确认的 QoS 2 任务",
   "policy.latest_only": "仅保留最新：新任务替换同一主题中等待的任务",
   "jobset.progress": "{ended} / {size} 个任务",
+  "jobset.cancelled": "已取消",
   "jobset.failed": "{n} 个失败",
   "lookup.title": "查找任务",
   "lookup.id": "去重键或任务 ID",

@@ -161,8 +161,7 @@ static void cancel(struct machine *m, const struct delayed_view *v,
     }
     history_note_timer(m, v, record);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
-    timeout_ending_finish(m, &ending, state, by);
-    sets_end(m, v->id);
+    sets_finish_ending(m, &ending, state, by);
     delayed_remove(m->delayed, v->id);
 }
 
@@ -233,7 +232,8 @@ static void take_back(struct machine *m, const struct delayed_view *old,
         return;
     }
     result->id = old->id;
-    if (sets_cancel(m, old->id)) {
+    if (sets_cancel(m, old,
+                    (struct history_record){.client_id = client_of(m, p)})) {
         return;
     }
     delayed_prefetch_removal(m->delayed, old);
@@ -255,10 +255,14 @@ static void note_scheduled(struct machine *m, const struct delayed_view *v,
 static void note_fired(struct machine *m, const struct delayed_view *v,
                        uint64_t message_id, struct message_id shown)
 {
+    struct buf summary = {0};
+    sets_summarize(m, v->id, &summary);
     history_note_timer(m, v,
                        (struct history_record){.outcome = HISTORY_FIRED,
+                                               .reason = buf_bytes(&summary),
                                                .message_id = message_id,
                                                .shown_id = shown});
+    buf_close(&summary);
 }
 
 /* Finds the message that `p` replaces if routing accepts `p`. */
@@ -518,8 +522,7 @@ static void go_on(struct machine *m, const struct delayed_view *v,
 {
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
     if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
-        timeout_ending_finish(m, ending, TIMEOUT_FIRED, NULL);
-        sets_end(m, v->id);
+        sets_finish_ending(m, ending, TIMEOUT_FIRED, NULL);
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);
@@ -716,9 +719,10 @@ void machine_do_cancel(struct machine *m, const struct command_cancel *c,
                        struct machine_result *result)
 {
     struct delayed_view v;
-    if (is_there(m, c->id, &v, result) && !sets_cancel(m, v.id)) {
-        cancel(m, &v, TIMEOUT_CANCELLED, "operator", NULL,
-               recorded_caller(m, c->caller));
+    const struct history_record by = {.reason = bytes_str("operator"),
+                                      .caller = recorded_caller(m, c->caller)};
+    if (is_there(m, c->id, &v, result) && !sets_cancel(m, &v, by)) {
+        cancel(m, &v, TIMEOUT_CANCELLED, "operator", NULL, by.caller);
     }
 }
 

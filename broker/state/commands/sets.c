@@ -1,6 +1,7 @@
 #include "broker/state/commands/sets.h"
 
 #include "base/counter.h"
+#include "base/hash.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/state/commands/clock.h"
@@ -8,8 +9,9 @@
 #include "broker/state/commands/step.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/row_list.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
-#include "broker/state/timeouts/timeout_names.h"
+#include "broker/state/timeouts/set_ends.h"
 
 /* ---- steps */
 
@@ -47,18 +49,43 @@ static bool begin_open(struct machine *m, const struct command_publish *p,
     return answer_duplicate(m, result);
 }
 
-static bool begin_add(struct machine *m, const struct job_set *set,
-                      uint32_t index, struct machine_result *result)
+/* A key stands for the payload, which may have a timestamp, for example. */
+static uint64_t fingerprint_of(const struct message_parts *job)
 {
+    const struct bytes key = step_key_of(job->properties);
+    const struct bytes content = key.len > 0 ? key : job->payload;
+    return hash_stable(hash_stable(0, job->topic.p, job->topic.len), content.p,
+                       content.len);
+}
+
+static bool begin_add(struct machine *m, struct job_set *set,
+                      const struct command_publish *p,
+                      struct machine_result *result)
+{
+    uint32_t index = p->step.set.number;
     if (index < set->added) {
-        return answer_duplicate(m, result);
+        return job_sets_note_repeat(&m->sets, set, index,
+                                    fingerprint_of(&p->message))
+                   ? answer_duplicate(m, result)
+                   : refuse(result, STEP_SET_OTHER_JOBS);
     }
     if (set->is_cancelled) {
         result->timeout_state = TIMEOUT_CANCELLED;
         return refuse(result, STEP_SET_NOT_OPEN);
     }
+    if (set->repeat_differs) {
+        return refuse(result, STEP_SET_OTHER_JOBS);
+    }
     return (index == set->added && index < set->size) ||
            refuse(result, STEP_SET_INDEX);
+}
+
+static bool answer_counts(struct machine *m, struct job_set_counts counts,
+                          struct machine_result *result)
+{
+    buf_add(&m->reasons, &counts, sizeof counts);
+    result->reason_count = sizeof counts;
+    return false;
 }
 
 bool sets_begin_step(struct machine *m, const struct command_publish *p,
@@ -78,28 +105,30 @@ bool sets_begin_step(struct machine *m, const struct command_publish *p,
     name.name = request->name;
     struct delayed_view v;
     if (!timeout_name_find(m, &name, &v)) {
+        struct job_set_counts counts;
+        if (request->action == JOB_SET_READ &&
+            set_ends_get(m, &name, &counts)) {
+            return answer_counts(m, counts, result);
+        }
         result->timeout_state = (uint8_t)timeout_name_missed(m, &name, true);
         return refuse(result, STEP_SET_NOT_OPEN);
     }
-    const struct job_set *set = job_sets_get(&m->sets, v.id);
+    struct job_set *set = job_sets_get(&m->sets, v.id);
     if (set == NULL) {
         return refuse(result, STEP_SET_NAME_IN_USE);
     }
     if (request->action == JOB_SET_READ) {
-        const struct job_set_counts counts = job_set_counts(set);
-        buf_add(&m->reasons, &counts, sizeof counts);
-        result->reason_count = sizeof counts;
-        return false;
+        return answer_counts(m, job_set_counts(set), result);
     }
     *id = v.id;
-    return begin_add(m, set, request->number, result);
+    return begin_add(m, set, p, result);
 }
 
 void sets_end_step(struct machine *m, const struct command_publish *p,
                    uint64_t id, const struct machine_result *result)
 {
     if (p->step.set.action == JOB_SET_ADD) {
-        job_sets_note_added(&m->sets, id);
+        job_sets_note_added(&m->sets, id, fingerprint_of(&p->message));
     } else if (!result->duplicate) {
         job_sets_add(&m->sets, result->id, p->step.set.number);
     }
@@ -107,11 +136,14 @@ void sets_end_step(struct machine *m, const struct command_publish *p,
 
 /* ---- the end */
 
-bool sets_cancel(struct machine *m, uint64_t id)
+bool sets_cancel(struct machine *m, const struct delayed_view *v,
+                 struct history_record record)
 {
-    struct job_set *set = job_sets_get(&m->sets, id);
-    if (set != NULL && !set->is_due) {
+    struct job_set *set = job_sets_get(&m->sets, v->id);
+    if (set != NULL && !set->is_due && !set->is_cancelled) {
         job_sets_cancel(&m->sets, set);
+        record.outcome = HISTORY_CANCELLED;
+        history_note_timer(m, v, record);
     }
     return set != NULL;
 }
@@ -168,21 +200,60 @@ void sets_review(struct machine *m)
     }
 }
 
+/* For a time-out that is ending. False if it has no set. */
+static bool final_counts(const struct machine *m, uint64_t id,
+                         struct job_set_counts *out)
+{
+    bool is_set = machine_set_counts(m, id, out);
+    if (is_set && out->state == JOB_SET_RUNNING) {
+        out->state = JOB_SET_DEADLINE;
+    }
+    return is_set;
+}
+
 bool sets_describe(const struct machine *m, const struct delayed_view *v,
                    struct buf *properties)
 {
     struct job_set_counts counts;
-    if (!machine_set_counts(m, v->id, &counts)) {
+    if (!final_counts(m, v->id, &counts)) {
         return false;
-    }
-    if (counts.state == JOB_SET_RUNNING) {
-        counts.state = JOB_SET_DEADLINE;
     }
     buf_add(properties, v->message.properties.p, v->message.properties.len);
     property_put_pair(properties, bytes_str("set-name"),
                       delayed_short_name(v->name));
     job_set_put_counts(properties, &counts);
     return true;
+}
+
+void sets_summarize(const struct machine *m, uint64_t id, struct buf *text)
+{
+    struct job_set_counts c;
+    if (final_counts(m, id, &c)) {
+        buf_printf(text,
+                   "job set %s: %u of %u added, %u done, %u failed, "
+                   "%u cancelled, %u unfinished",
+                   job_set_state_name(c.state), c.added, c.size, c.done,
+                   c.failed, c.cancelled, c.unfinished);
+    }
+}
+
+void sets_finish_ending(struct machine *m, const struct timeout_ending *ending,
+                        enum timeout_state state,
+                        const struct command_publish *by)
+{
+    struct job_set_counts counts;
+    if (ending->message == NULL ||
+        !final_counts(m, ending->message->id, &counts)) {
+        timeout_ending_finish(m, ending, state, by);
+        return;
+    }
+    if (state == TIMEOUT_CANCELLED || counts.state == JOB_SET_CANCELLED) {
+        state = TIMEOUT_CANCELLED;
+        counts.state = JOB_SET_CANCELLED;
+    }
+    timeout_ending_finish(m, ending, state, by);
+    set_ends_put(m, &ending->name, &counts);
+    sets_end(m, ending->message->id);
 }
 
 void sets_end(struct machine *m, uint64_t id)

@@ -1,6 +1,7 @@
 #include "broker/state/ground/job_sets.h"
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/mem.h"
 #include "base/saturating.h"
 #include "broker/state/ground/store/row_list.h"
@@ -11,7 +12,8 @@ enum {
     IS_CANCELLED = 1U << 0,
     IS_DUE = 1U << 1,
     HAS_FIRED = 1U << 2,
-    ALL_FLAGS = IS_CANCELLED | IS_DUE | HAS_FIRED,
+    REPEAT_DIFFERS = 1U << 3,
+    ALL_FLAGS = IS_CANCELLED | IS_DUE | HAS_FIRED | REPEAT_DIFFERS,
 };
 
 static void encode(void *ctx, const struct row *row, struct buf *out)
@@ -20,12 +22,16 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     (void)ctx;
     buf_add_u8(out, (set->is_cancelled ? IS_CANCELLED : 0) |
                         (set->is_due ? IS_DUE : 0) |
-                        (set->has_fired ? HAS_FIRED : 0));
+                        (set->has_fired ? HAS_FIRED : 0) |
+                        (set->repeat_differs ? REPEAT_DIFFERS : 0));
     buf_add_u32(out, set->size);
     buf_add_u32(out, set->added);
     buf_add_u32(out, set->done);
     buf_add_u32(out, set->cancelled);
     buf_add_u32(out, set->on_disk);
+    buf_add_u64(out, set->digest);
+    buf_add_u64(out, set->repeat_digest);
+    buf_add_u32(out, set->repeated);
 }
 
 void job_sets_init(struct job_sets *sets, struct rows *rs)
@@ -110,10 +116,34 @@ static void count(uint32_t *counter, bool is_added)
     *counter = is_added ? *counter + 1 : (uint32_t)saturating_sub(*counter, 1);
 }
 
-void job_sets_note_added(struct job_sets *sets, uint64_t id)
+static uint64_t extend(uint64_t digest, uint64_t job)
+{
+    return hash_u64(digest ^ job);
+}
+
+/* Other indexes than the next one come from a producer that has reconnected, or
+ * from a second one. They prove nothing. */
+bool job_sets_note_repeat(struct job_sets *sets, struct job_set *set,
+                          uint32_t index, uint64_t job)
+{
+    assert(index < set->added);
+    bool is_last = index + 1 == set->added;
+    if (index == 0 || index == set->repeated) {
+        rows_touch(sets->rows, &set->row);
+        set->repeat_digest = extend(index == 0 ? 0 : set->repeat_digest, job);
+        set->repeated = index + 1;
+        if (is_last) {
+            set->repeat_differs = set->repeat_digest != set->digest;
+        }
+    }
+    return !is_last || !set->repeat_differs;
+}
+
+void job_sets_note_added(struct job_sets *sets, uint64_t id, uint64_t job)
 {
     struct job_set *set = touch(sets, id);
     if (set != NULL) {
+        set->digest = extend(set->digest, job);
         set->added++;
         note_change(sets, set);
     }
@@ -229,12 +259,16 @@ int job_sets_load(struct job_sets *sets, uint64_t id, struct bytes value)
     unsigned flags = reader_u8(&r);
     struct job_set set = {.is_cancelled = (flags & IS_CANCELLED) != 0,
                           .is_due = (flags & IS_DUE) != 0,
-                          .has_fired = (flags & HAS_FIRED) != 0};
+                          .has_fired = (flags & HAS_FIRED) != 0,
+                          .repeat_differs = (flags & REPEAT_DIFFERS) != 0};
     set.size = reader_u32(&r);
     set.added = reader_u32(&r);
     set.done = reader_u32(&r);
     set.cancelled = reader_u32(&r);
     set.on_disk = reader_u32(&r);
+    set.digest = reader_u64(&r);
+    set.repeat_digest = reader_u64(&r);
+    set.repeated = reader_u32(&r);
     if (!reader_done(&r) || flags > ALL_FLAGS || id == 0 ||
         set.size > JOB_SET_SIZE_MAX || set.added > set.size) {
         return ERR_CORRUPT;

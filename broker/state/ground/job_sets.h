@@ -15,6 +15,11 @@ struct job_set {
     struct row row; /* key: the id of its time-out */
     uint32_t size, added, done, cancelled;
     uint32_t on_disk; /* records in lanes */
+    /* A repeat is compared with the added jobs, from index 0 on. */
+    uint64_t digest;        /* of the added jobs, in their order */
+    uint64_t repeat_digest; /* the same of the repeated ones */
+    uint32_t repeated;      /* their number */
+    bool repeat_differs;    /* as of the last repeat that has caught up */
     bool is_cancelled;
     bool is_due;    /* its time-out has been brought forward */
     bool has_fired; /* it only stays to drop its cancelled jobs */
@@ -42,8 +47,13 @@ struct job_set *job_sets_get(const struct job_sets *sets, uint64_t id);
 /* Its remaining jobs become ordinary ones. */
 void job_sets_remove(struct job_sets *sets, struct job_set *set);
 
+/* For an index below `added`. `job` is a hash of what identifies the job. False
+ * if this is the last added index, and the repeat has had other jobs. */
+bool job_sets_note_repeat(struct job_sets *sets, struct job_set *set,
+                          uint32_t index, uint64_t job);
+
 /* These do nothing if there is no such set. */
-void job_sets_note_added(struct job_sets *sets, uint64_t id);
+void job_sets_note_added(struct job_sets *sets, uint64_t id, uint64_t job);
 void job_sets_note_entry(struct job_sets *sets, struct group_entry *e,
                          enum group_place from, enum group_place to);
 void job_sets_note_record(struct job_sets *sets, uint64_t id, bool is_added);

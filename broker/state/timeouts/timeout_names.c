@@ -414,6 +414,12 @@ static void put_end(struct machine *m, const struct timeout_name *n,
     }
 }
 
+void timeout_name_put_end(struct machine *m, const struct timeout_name *n,
+                          struct name_end end)
+{
+    put_end(m, n, digest_for(m, n, n->owner), end);
+}
+
 struct timeout_ending timeout_ending_begin(const struct machine *m,
                                            const struct delayed_view *v)
 {
@@ -448,7 +454,7 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
                        delayed_owner_equal(e->name.owner, unowned))) {
         const struct timeout_name n =
             by_step ? timeout_name_of_step(by) : timeout_name_of(by);
-        put_end(m, &n, digest_for(m, &n, n.owner), end);
+        timeout_name_put_end(m, &n, end);
     }
 }
 

@@ -57,8 +57,12 @@ enum timeout_state timeout_name_missed(struct machine *m,
 /* Call before the message is removed; the view stays valid. */
 void timeout_name_record_end(struct machine *m, const struct delayed_view *v,
                              enum timeout_state state);
-/* The same in two parts, so that other work can overlap a cache miss. `by` is
- * the step that settles it, the PUBLISH that cancels it, or NULL. */
+/* Stores this end as it is. */
+void timeout_name_put_end(struct machine *m, const struct timeout_name *n,
+                          struct name_end end);
+/* timeout_name_record_end() in two parts, so that other work can overlap a
+ * cache miss. `by` is the step that settles it, the PUBLISH that cancels it, or
+ * NULL. */
 struct timeout_ending {
     const struct delayed_view *message; /* NULL: nothing to record */
     struct timeout_name name;
