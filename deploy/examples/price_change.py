@@ -22,8 +22,8 @@ def update_label(job: Job) -> None:
 
 
 with Client(sys.argv[1:]) as avocet:
-    states = [change_prices(avocet, "monday", {"milk": 119, "rice": 199, "tea": 249}),
-              change_prices(avocet, "tuesday", {"milk": 109})]
+    states = [change_prices(avocet, "change-41", {"milk": 119, "rice": 199, "tea": 249}),
+              change_prices(avocet, "change-42", {"milk": 109})]
     follow_ups: queue.SimpleQueue[JobSet] = queue.SimpleQueue()
     avocet.work("labels/+", update_label)
     avocet.work("changes/done", lambda job: follow_ups.put(JobSet.of(job)))

@@ -3,9 +3,11 @@ import avocet.client.JobSet;
 import avocet.client.Message;
 import avocet.client.NoGroupException;
 import avocet.client.PermanentException;
+import avocet.client.RefusedException;
 import avocet.client.WorkOptions;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
@@ -19,7 +21,7 @@ public final class Sets {
 
   private Sets() {}
 
-  /** Runs the three sets. */
+  /** Runs the sets. */
   public static void main(String[] args) throws InterruptedException {
     String topic = args[1];
     Message then = Message.of("done/" + topic, null);
@@ -34,6 +36,10 @@ public final class Sets {
           fails(NullPointerException.class, () -> client.enqueueSet("one", broken, then, HOUR)));
       JobSet progress = client.jobSet("one", then.topic()).orElseThrow();
       show("progress:", progress.state(), progress.added(), progress.done());
+      var reversed = new ArrayList<>(items);
+      Collections.reverse(reversed);
+      show("other order:",
+          fails(RefusedException.class, () -> client.enqueueSet("one", reversed, then, HOUR)));
       show("repeat:", client.async().enqueueSet("one", items::iterator, 3000, then, HOUR).join());
       var worker = client.worker(WorkOptions.of(topic).withConcurrency(20), job -> {
         runs.add(job.data(Integer.class));
@@ -45,14 +51,26 @@ public final class Sets {
       worker.stop();
       show("ran once:", Set.copyOf(runs).size() == runs.size() ? runs.size() : -1);
       show("after the end:", client.enqueueSet("one", items, then, HOUR),
-          client.jobSet("one", then.topic()).map(JobSet::toString).orElse("none"));
+          client.jobSet("one", then.topic()).orElseThrow().done());
+      show("other size:", fails(RefusedException.class,
+          () -> client.enqueueSet("one", items.subList(0, 9), then, HOUR)));
 
       show("short:", fails(IllegalArgumentException.class,
           () -> client.enqueueSet("two", items.subList(0, 4), 5, then, HOUR)));
       show("cancel:", client.cancel("two", then.topic()));
       showFollowUp(ends.take());
+      show("after cancel:", client.enqueueSet("two", items.subList(0, 5), then, HOUR));
       show("no group:", fails(NoGroupException.class,
           () -> client.enqueueSet("three", List.of(Message.of("nowhere", 1)), then, HOUR)));
+      show("bad first item:", fails(NullPointerException.class,
+          () -> client.enqueueSet("four", Collections.singletonList(null), then, HOUR)),
+          client.jobSet("four", then.topic()).map(JobSet::toString).orElse("none"));
+
+      show("short:", fails(IllegalArgumentException.class,
+          () -> client.enqueueSet("five", List.of(), 5, then, Duration.ofMillis(500))));
+      showFollowUp(ends.take());
+      show("after the deadline:", fails(RefusedException.class,
+          () -> client.enqueueSet("five", items.subList(0, 5), then, HOUR)));
     }
   }
 

@@ -1,8 +1,9 @@
 """Job sets through each library.
 
-A program gets a URL and a topic. It runs three sets, and prints one line for each result.
+A program gets a URL and a topic. It runs some sets, and prints one line for each result.
 """
 import re
+import subprocess
 import unittest
 
 import system_modules  # noqa: F401
@@ -13,14 +14,21 @@ from testlib.library_case import PATIENCE_S, LibraryCase
 EXPECTED = """\
 bad item: error
 progress: running 3 0
+other order: error
 repeat: pending
 follow-up: finished 3000 2999 1 0
 ran once: 3000
-after the end: fired none
+after the end: finished 2999
+other size: error
 short: error
 cancel: cancelled
 follow-up: cancelled 5 0 0 5
+after cancel: cancelled
 no group: error
+bad first item: error none
+short: error
+follow-up: deadline 5 0 0 0
+after the deadline: error
 """
 
 
@@ -28,9 +36,12 @@ class Sets:
     def test_a_set_is_resumed_counted_and_cancelled(self):
         self.group(declared=True)
         with libraries.start(libraries.ROOT / "tests/clients" / self.program,
-                             *libraries.urls(self.node), self.topic) as run:
+                             *libraries.urls(self.node), self.topic,
+                             stderr=subprocess.PIPE) as run:
             try:
-                self.assertEqual(run.communicate(timeout=PATIENCE_S)[0], EXPECTED)
+                output, log = run.communicate(timeout=PATIENCE_S)
+                self.assertEqual(output, EXPECTED, log)
+                self.assertIn("the job set one has already ended (finished)", log)
             finally:
                 run.kill()
         self.assertEqual(run.returncode, 0)

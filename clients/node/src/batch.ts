@@ -13,7 +13,7 @@ const ITERATION_MS = 20;
 const SLOW_PART_OF_TIMEOUT = 1 / 32;
 
 /** Such as an array or a Set. Unlike a generator, it is known to end. */
-const isCollection = (items: object) =>
+export const isCollection = (items: object) =>
   !(Symbol.asyncIterator in items) && ('length' in items || 'size' in items);
 
 /** A publishing call: what it sends, and how it reads the answer. */

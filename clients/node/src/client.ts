@@ -10,7 +10,10 @@ import type { Settings } from './link';
 import { Publisher } from './publisher';
 import { isInOnError, reporter } from './reporter';
 import { Results, type StoredResult } from './results';
-import { addToSet, type JobSet, readSet, type SetItem, type SetOptions, sizeOfSet } from './sets';
+import {
+  addToSet, checkFirstItem, endOfSet, type JobSet, readSet, type SetItem, type SetOptions,
+  type SetOutcome, sizeOfSet,
+} from './sets';
 import { tlsOptions } from './trust';
 import {
   checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkResultTopic,
@@ -277,12 +280,13 @@ export class Client {
 
   /**
    * Stores up to a million jobs, and one follow-up job for when they have all ended. Returns
-   * 'pending' once all are stored, or else how the set has ended. After an error or a crash, repeat
-   * the call with the items in the same order: that doubles nothing.
+   * 'pending' once all are stored. After an error or a crash, repeat the call with the same items
+   * in the same order: that doubles nothing. If the set has ended, this warns through `onError` and
+   * returns how; if its deadline came before all were stored, it throws.
    */
   async enqueueSet<T = unknown>(
     name: string, items: Iterable<SetItem<T>> | AsyncIterable<SetItem<T>>, options: SetOptions,
-  ): Promise<ScheduleState> {
+  ): Promise<SetOutcome> {
     if (typeof options?.then !== 'object' || options.deadline === undefined) {
       throw new TypeError('enqueueSet() needs the options then: { topic, data } and deadline');
     }
@@ -293,12 +297,17 @@ export class Client {
     const { message } =
       this.#scheduleCall(name, topic, data, { delay: options.deadline, properties });
     message.properties['job-set-size'] = String(size);
-    const state = scheduleStateOf(await this.#publisher.send(message));
-    return state !== 'pending' ? state : addToSet(this.#publisher, name, size, items,
-      ({ topic, data, ...rest }) => this.#enqueueCall(topic, data, rest));
+    const prepare = ({ topic, data, ...rest }: SetItem) => this.#enqueueCall(topic, data, rest);
+    checkFirstItem(items, prepare);
+    if (scheduleStateOf(await this.#publisher.send(message)) === 'pending' &&
+      await addToSet(this.#publisher, name, size, items, prepare)) return 'pending';
+    const end = endOfSet(name, size, await this.jobSet(name, topic));
+    this.#warn(`the job set ${name} has already ended (${end}), and stores no more jobs; ` +
+      'give new jobs a new name');
+    return end;
   }
 
-  /** The counts of a set, or undefined once its follow-up is stored. `topic` is the follow-up's. */
+  /** The counts of a set, also after its end; undefined if unknown. `topic` is the follow-up's. */
   jobSet(name: string, topic: string): Promise<JobSet | undefined> {
     return readSet(this.#publisher, name, topic);
   }

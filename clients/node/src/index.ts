@@ -11,7 +11,7 @@ export type { BatchHandler, CompleteOptions, Handler, Hook, Job, JobOptions, Res
 export { decodeBigInts } from './json';
 export type { StoredResult } from './results';
 export { jobSetOf } from './sets';
-export type { JobSet, SetItem, SetOptions } from './sets';
+export type { JobSet, SetItem, SetOptions, SetOutcome } from './sets';
 export type { Codec, Credentials, Duration, Properties } from './values';
 export type {
   Backoff, BatchOptions, Worker, WorkerState, WorkerStatus, WorkOptions,

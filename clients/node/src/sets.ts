@@ -1,6 +1,8 @@
 // Job sets. Their requests are those of schedule() and enqueue(), with further properties.
-import { Batch, type Call } from './batch';
-import type { EnqueueItem, ScheduleState } from './client';
+import { Batch, type Call, isCollection } from './batch';
+import type { EnqueueItem } from './client';
+import { Code, type Message } from './connection';
+import { RefusedError } from './errors';
 import type { Job } from './job';
 import type { Publisher } from './publisher';
 import { checkName, checkTopic, type Duration, integer, type Properties } from './values';
@@ -9,6 +11,9 @@ const SIZE_MAX = 1_000_000;
 
 /** The arguments of enqueue(), except `delay`. In a set, `dedupId` only labels the job. */
 export type SetItem<T = unknown> = Omit<EnqueueItem<T>, 'delay'>;
+
+/** 'pending' if all jobs are stored, or else how the set has ended. */
+export type SetOutcome = 'pending' | 'finished' | 'cancelled' | 'deadline';
 
 export interface SetOptions {
   /** The follow-up job. */
@@ -77,31 +82,60 @@ export function sizeOfSet(items: object, size?: number): number {
   return integer('the size of a set', size ?? actual ?? 0, 0, SIZE_MAX);
 }
 
-/** @internal Adds the jobs to a set that is open. */
+type Prepare = (item: SetItem) => Call<unknown>;
+
+function encode(item: SetItem, prepare: Prepare): Message {
+  if ('delay' in item) throw new TypeError('a job of a set cannot have a delay');
+  const { message } = prepare(item);
+  if (!item.dedupId) delete message.properties['dedup-id']; // the index recognises a repeat
+  return message;
+}
+
+/** @internal So that a mistake that all items share opens no set. */
+export function checkFirstItem(items: object, prepare: Prepare): void {
+  if (!isCollection(items) || 'next' in items) return;
+  for (const item of items as Iterable<SetItem>) {
+    encode(item, prepare);
+    return;
+  }
+}
+
+/** @internal For a set that takes no more jobs. Throws unless it is the caller's, and complete. */
+export function endOfSet(name: string, size: number, end?: JobSet): SetOutcome {
+  if (!end || end.state === 'running' || end.size !== size) {
+    throw new RefusedError(`the name ${name} has been used for another job set or a time-out; ` +
+      'use a new name', Code.Unsupported);
+  }
+  if (end.state === 'deadline' && end.added < size) {
+    throw new RefusedError(`the job set ${name} has reached its deadline with only ${end.added} ` +
+      `of ${size} jobs stored; put the rest into a set with a new name`, Code.Unsupported);
+  }
+  return end.state;
+}
+
+/** @internal Adds the jobs to a set that is open. Returns false if it has ended meanwhile. */
 export async function addToSet(
   publisher: Publisher, name: string, size: number,
-  items: Iterable<SetItem> | AsyncIterable<SetItem>, prepare: (item: SetItem) => Call<unknown>,
-): Promise<ScheduleState> {
+  items: Iterable<SetItem> | AsyncIterable<SetItem>, prepare: Prepare,
+): Promise<boolean> {
   let count = 0;
-  let ended: ScheduleState | undefined;
+  let ended = false;
   const batch = new Batch(publisher, (item: SetItem): Call<void> => {
     if (ended) throw new Error('the set has ended');
     if (count === size) throw new RangeError(`size is ${size}, but there are more items`);
-    if ('delay' in item) throw new TypeError('a job of a set cannot have a delay');
-    const { message } = prepare(item);
-    if (!item.dedupId) delete message.properties['dedup-id']; // the index recognises a repeat
+    const message = encode(item, prepare);
     message.properties['job-set'] = name;
     message.properties['job-set-index'] = String(count++);
     return {
       message,
       interpret: ({ properties }) => {
-        ended ??= properties['timeout-state'] as ScheduleState | undefined;
+        ended ||= 'timeout-state' in properties;
       },
     };
   }, true);
   const failure = (await batch.run(items)).find((result) => result instanceof Error);
-  if (ended) return ended;
+  if (ended) return false;
   if (failure instanceof Error) throw failure;
   if (count < size) throw new RangeError(`size is ${size}, but there are ${count} items`);
-  return 'pending';
+  return true;
 }

@@ -7,7 +7,7 @@ from ._core import (ClientState, ClientStatus, Outcome, PublishOutcome, Schedule
 from ._failure import Backoff
 from ._job import Job
 from ._results import StoredResult
-from ._sets import FollowUp, JobSet, SetItem, SetState
+from ._sets import FollowUp, JobSet, SetItem, SetOutcome, SetState
 from ._values import Duration
 from ._worker import WorkerState, WorkerStatus
 from .errors import (AvocetError, JobFailedError, NoGroupError, PermanentError, RefusedError,
@@ -19,5 +19,5 @@ __all__ = [
     "PermanentError", "PublishOutcome", "RefusedError",
     "RetryError", "ScheduleItem", "ScheduleState", "SettleState", "StoredResult", "TimeoutState",
     "UnavailableError", "UnknownOutcomeError", "Worker", "WorkerState", "WorkerStatus",
-    "FollowUp", "JobSet", "SetItem", "SetState",
+    "FollowUp", "JobSet", "SetItem", "SetOutcome", "SetState",
 ]

@@ -18,10 +18,10 @@ from urllib.parse import unquote, urlsplit
 from ._batch import Batch, EnqueueItem, ScheduleItem
 from ._connection import Address, close_inherited_sockets
 from ._control import AsyncWorker, Worker
-from ._core import ClientStatus, Core, Operation, Outcome, ScheduleState
+from ._core import ClientStatus, Core, Operation, Outcome
 from ._handler import Hook
 from ._link import Credentials, Settings
-from ._sets import FollowUp, Producer, SetItem, job_set
+from ._sets import FollowUp, Producer, SetItem, SetOutcome, job_set
 from ._values import Decoder, Duration, Encoder, encode_json, integer, milliseconds
 from ._worker import Consumer
 
@@ -222,11 +222,12 @@ class Client(_Base):
         return Batch(core := self._core, core.enqueue).run(items)
 
     def enqueue_set(self, name: str, items: Iterable[SetItem], *, then: FollowUp,
-                    deadline: Duration, size: int | None = None) -> ScheduleState:
+                    deadline: Duration, size: int | None = None) -> SetOutcome:
         """Stores up to a million jobs, and the job `then` for when they have all ended.
 
-        Returns "pending" once all are stored, or else how the set has ended. After an error or a
-        crash, repeat the call with the items in the same order: that doubles nothing.
+        Returns "pending" once all are stored. After an error or a crash, repeat the call with the
+        same items in the same order: that doubles nothing. If the set has ended, this logs a
+        warning and returns how; if its deadline came before all were stored, it raises.
         deadline: `then` comes after this time at the latest. Unfinished jobs then run uncounted.
         size: the number of items, if they have no length.
         """
@@ -284,7 +285,7 @@ class AsyncClient(_Base):
 
     async def enqueue_set(self, name: str, items: Iterable[SetItem] | AsyncIterable[SetItem], *,
                           then: FollowUp, deadline: Duration,
-                          size: int | None = None) -> ScheduleState:
+                          size: int | None = None) -> SetOutcome:
         """See Client.enqueue_set()."""
         return await Producer(self._core, name, items, then, deadline, size).arun(items)
 

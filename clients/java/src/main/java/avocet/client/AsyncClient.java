@@ -94,13 +94,13 @@ public final class AsyncClient {
   }
 
   /** See {@link AvocetClient#enqueueSet(String, Collection, Message, Duration)}. */
-  public CompletableFuture<ScheduleState> enqueueSet(
+  public CompletableFuture<SetOutcome> enqueueSet(
       String name, Collection<Message> messages, Message then, Duration deadline) {
     return enqueueSet(name, messages, messages.size(), then, deadline);
   }
 
   /** The same for an iterable of {@code size} messages. Another thread reads them. */
-  public CompletableFuture<ScheduleState> enqueueSet(
+  public CompletableFuture<SetOutcome> enqueueSet(
       String name, Iterable<Message> messages, int size, Message then, Duration deadline) {
     return inBackground(setBatch(name, messages, size, then, deadline));
   }
@@ -225,7 +225,7 @@ public final class AsyncClient {
         .begin("enqueueMany", messages, message -> Call.enqueue(message, delay, codec()));
   }
 
-  Supplier<ScheduleState> setBatch(
+  Supplier<SetOutcome> setBatch(
       String name, Iterable<Message> messages, int size, Message then, Duration deadline) {
     return new SetProducer(name, size, codec()).begin(publisher, messages, then, deadline);
   }

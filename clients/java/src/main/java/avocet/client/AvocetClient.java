@@ -76,21 +76,22 @@ public final class AvocetClient implements AutoCloseable {
 
   /**
    * Stores up to a million jobs, and the job {@code then} for when they have all ended, or for the
-   * deadline. Returns PENDING once all are stored, or else how the set has ended. After an error or
-   * a crash, repeat the call with the messages in the same order: that doubles nothing.
+   * deadline. Returns PENDING once all are stored. After an error or a crash, repeat the call with
+   * the same messages in the same order: that doubles nothing. If the set has ended, this logs a
+   * warning and returns how; if its deadline came before all were stored, it throws.
    */
-  public ScheduleState enqueueSet(
+  public SetOutcome enqueueSet(
       String name, Collection<Message> messages, Message then, Duration deadline) {
     return enqueueSet(name, messages, messages.size(), then, deadline);
   }
 
   /** The same for an iterable of {@code size} messages, which it reads as there is room. */
-  public ScheduleState enqueueSet(
+  public SetOutcome enqueueSet(
       String name, Iterable<Message> messages, int size, Message then, Duration deadline) {
     return async.setBatch(name, messages, size, then, deadline).get();
   }
 
-  /** Returns the counts of a set until its follow-up is stored. The topic is the follow-up's. */
+  /** Returns the counts of a set, also after its end. The topic is the follow-up's. */
   public Optional<JobSet> jobSet(String name, String topic) {
     return async.await(SetProducer.read(name, topic));
   }

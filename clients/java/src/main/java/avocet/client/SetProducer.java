@@ -1,7 +1,9 @@
 package avocet.client;
 
 import java.time.Duration;
+import java.util.Collection;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -15,7 +17,7 @@ final class SetProducer {
   private final int size;
   private final Codec codec;
   private int count; // only for the thread that reads the messages
-  private volatile ScheduleState state = ScheduleState.PENDING;
+  private volatile boolean hasEnded;
 
   SetProducer(String name, int size, Codec codec) {
     this.name = Checks.name(name);
@@ -31,39 +33,62 @@ final class SetProducer {
   }
 
   /** Returns the blocking part, which must be run. */
-  Supplier<ScheduleState> begin(
+  Supplier<SetOutcome> begin(
       Publisher publisher, Iterable<Message> messages, Message then, Duration deadline) {
     Objects.requireNonNull(messages, "messages");
     Call<ScheduleState> opening = Call.trySchedule(name, then, Schedule.after(deadline), codec);
     opening.packet().properties().put("job-set-size", Integer.toString(size));
+    if (messages instanceof Collection<Message> all && !all.isEmpty()) {
+      all.iterator().next().toPacket("", codec); // a mistake that all share opens no set
+    }
     return () -> {
-      state = Futures.await(publisher.send(opening), null);
-      return state != ScheduleState.PENDING ? state : outcome(
-          Batch.stoppingAtError(publisher).begin("enqueueSet", messages, this::prepare).get());
+      if (Futures.await(publisher.send(opening), null) == ScheduleState.PENDING && isStored(
+          Batch.stoppingAtError(publisher).begin("enqueueSet", messages, this::prepare).get())) {
+        return SetOutcome.PENDING;
+      }
+      SetOutcome end = endOf(Futures.await(publisher.send(read(name, then.topic())), null));
+      Log.warning("the job set " + name + " has already ended ("
+          + end.name().toLowerCase(Locale.ROOT)
+          + "), and stores no more jobs; give new jobs a new name");
+      Log.flushed().join();
+      return end;
     };
   }
 
   private Call<Outcome> prepare(Message message) {
-    Checks.require(state == ScheduleState.PENDING, "the set has ended");
+    Checks.require(!hasEnded, "the set has ended");
     Checks.require(count < size, "there are more messages than the size of the set");
     Packet packet = message.toPacket("", codec);
     packet.properties().putAll(Map.of(
         "job-required", "true", "job-set", name, "job-set-index", Integer.toString(count++)));
     return new Call<>(packet, answer -> {
-      answer.state().ifPresent(ended -> state = ScheduleState.valueOf(ended));
+      answer.state().ifPresent(state -> hasEnded = true);
       return answer.outcome();
     });
   }
 
-  private ScheduleState outcome(List<ItemResult> results) {
-    if (state == ScheduleState.PENDING) {
-      for (ItemResult result : results) {
-        if (!result.isSuccess()) {
-          throw result.error();
-        }
-      }
-      Checks.require(count == size, "size is " + size + ", but there are " + count + " messages");
+  private boolean isStored(List<ItemResult> results) {
+    if (hasEnded) {
+      return false;
     }
-    return state;
+    for (ItemResult result : results) {
+      if (!result.isSuccess()) {
+        throw result.error();
+      }
+    }
+    Checks.require(count == size, "size is " + size + ", but there are " + count + " messages");
+    return true;
+  }
+
+  private SetOutcome endOf(Optional<JobSet> found) {
+    JobSet end = found.filter(set -> set.state() != JobSet.State.RUNNING && set.size() == size)
+        .orElseThrow(() -> new RefusedException("the name " + name + " has been used for another "
+            + "job set or a time-out; use a new name", Answer.UNSUPPORTED));
+    if (end.state() == JobSet.State.DEADLINE && end.added() < size) {
+      throw new RefusedException("the job set " + name + " has reached its deadline with only "
+          + end.added() + " of " + size + " jobs stored; put the rest into a set with a new name",
+          Answer.UNSUPPORTED);
+    }
+    return SetOutcome.valueOf(end.state().name());
   }
 }
