@@ -315,7 +315,7 @@ int groups_queue(const struct control *c)
                    columns, COUNT(columns));
 }
 
-/* Why a replay leaves letters in their list. */
+/* Why a replay does not queue letters. */
 static const struct {
     const char *field, *cause;
 } left_letters[] = {
@@ -327,6 +327,7 @@ static const struct {
     {"unreplayable",
      "they were already delivered, are refused requests, have no valid topic, "
      "or cannot be authorized again; read their errors, and delete them"},
+    {"replaced", "they are deleted, because latest_only has had newer jobs"},
 };
 
 /* Prints the response's field `outcome`, which is a number of messages. */

@@ -343,7 +343,8 @@ class LatestTest(SetCase):
         self.put("a", "a2")
         worker.message()
         self.wait_for(unfinished=0)
-        self.call(200, "POST", self.path + "/dead_letters/replay", {})
+        self.assertRegex(ctl(self.node, "dead-letters", "replay", self.group, "--all").stdout,
+                         r"replayed: 1\nreplaced: 2 ")
         self.assertEqual(worker.message().payload, b"b2")
         self.assertIsNone(worker.message(0.2))
 
@@ -446,6 +447,50 @@ class LargeJobsTest(SetCase):
         self.assertCountEqual([worker.message().payload.decode().strip() for _ in range(self.KEYS)],
                               [f"{key} v3" for key in range(self.KEYS)])
         self.wait_for(unfinished=0)
+
+
+class ResumeTest(SetCase):
+    KEPT = 20
+    options = (*SetCase.options, f"max_dedup_keys {2 * KEPT}")
+
+    def finish(self, keys):
+        worker = self.worker()
+        for key in keys:
+            step(self.producer, f"{self.topic}/{key}", "new")
+            self.assertEqual(worker.message().payload, b"new")
+        self.wait_for(unfinished=0)
+        worker.disconnect()
+        self.wait_for(member_count=0)
+
+    def test_a_job_is_as_old_as_its_set(self):
+        self.declare(latest_only=True)
+        self.finish(["earlier"])
+        self.open(5)
+        self.finish(["done"])
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving()
+        self.producer, self.finisher = self.connect(), self.connect()
+        self.finisher.subscribe("$queue/" + self.done, 1)
+        step(self.producer, self.topic + "/waits", "new")
+        later = self.name + "2"
+        step(self.producer, f"$delayed/1h;id={later}/elsewhere", "then", job_set_size=2)
+        step(self.producer, self.topic + "/of-a-set", "new", job_set=later, job_set_index=0)
+        for index, key in enumerate(["done", "waits", "of-a-set", "earlier", "other"]):
+            self.assertEqual(self.add(index, key).reason, 0)
+        worker = self.worker()
+        self.assertEqual([worker.message().payload for _ in range(4)], [b"new", b"new", b"3", b"4"])
+        self.assert_follow_up("finished", 5, done=2, cancelled=3)
+
+    def test_a_set_is_refused_once_newer_topics_are_forgotten(self):
+        self.declare(latest_only=True)
+        self.open(3)
+        self.finish(range(self.KEPT))
+        self.assertEqual(self.add(0, 0).reason, 0)
+        self.finish(["one more"])
+        self.assert_refused(self.add(1, 1), MALFORMED, "too old")
+        self.cancel()
+        self.assert_follow_up("cancelled", 3, added=1, cancelled=3)
 
 
 class RestartTest(SetCase):

@@ -23,7 +23,7 @@ const REASONS = [
   "not_authorized", "too_large", "invalid_topic", "plugin", "not_retained", "bad_request",
 ];
 // The fields of a replay's answer that count the letters that stay.
-const CAUSES = ["denied", "ambiguous", "too_large", "unreplayable"];
+const CAUSES = ["denied", "ambiguous", "too_large", "unreplayable", "replaced"];
 
 /** The time-out that it was, or that it has paid. */
 const nameOf = (letter) => letter.delayed_id ?? letter.settles ?? undefined;

@@ -935,6 +935,7 @@ export default {
   "letters.left.ambiguous":
     "Left because of $delayed or $dedup: {n}. Publish them again if needed, and delete them.",
   "letters.left.too_large": "Above message_size_limit: {n}. Raise the limit, and replay again.",
+  "letters.left.replaced": "Deleted, because newer jobs have replaced them: {n}.",
   "letters.left.unreplayable": "Cannot be replayed: {n}. Read their errors, and delete them.",
   "letters.final": "Cannot be replayed",
   "letters.none": "There are no dead letters.",

@@ -935,6 +935,7 @@ export default {
   "letters.left.ambiguous":
     "因含 $delayed 或 $dedup 而保留：{n}。如仍需要，请重新发布，然后将其删除。",
   "letters.left.too_large": "超过 message_size_limit：{n}。请提高该限制，然后再次重放。",
+  "letters.left.replaced": "已被较新的任务取代并删除：{n}。",
   "letters.left.unreplayable": "无法重放：{n}。请查看其错误，然后将其删除。",
   "letters.final": "无法重放",
   "letters.none": "没有死信。",

@@ -175,7 +175,8 @@ static void reply_changed(struct request *q, const struct progress *p)
         [TICKET_DENIED] = "denied",
         [TICKET_AMBIGUOUS] = "ambiguous",
         [TICKET_TOO_LARGE] = "too_large",
-        [TICKET_UNREPLAYABLE] = "unreplayable"};
+        [TICKET_UNREPLAYABLE] = "unreplayable",
+        [TICKET_REPLACED] = "replaced"};
     for (size_t i = 0; i < TICKET_CAUSES; i++) {
         if (p->left[i] > 0) {
             json_object_set_new(o, causes[i], json_uint(p->left[i]));

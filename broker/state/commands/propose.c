@@ -2,14 +2,21 @@
 
 #include "broker/state/commands/settle.h"
 #include "broker/state/ground/ended/ended.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/machine_internal.h"
+
+static bool needs_sweep(const struct machine *m)
+{
+    return ended_needs_trim(m->ended) || m->sets.sweeps.count > 0 ||
+           latest_only_needs_sweep(m);
+}
 
 uint64_t machine_next_expire(struct machine *m)
 {
     if (m->clock.frozen) {
         return MACHINE_NEVER;
     }
-    if (ended_needs_trim(m->ended) || m->sets.sweeps.count > 0) {
+    if (needs_sweep(m)) {
         return 0;
     }
     uint64_t sessions = wheel_next(m->timers);
@@ -121,7 +128,7 @@ bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,
     if (judge != NULL) {
         ask_due(&a, now_ms, max);
     }
-    bool some = judge == NULL || a.found > 0 || ended_needs_trim(m->ended) ||
+    bool some = judge == NULL || a.found > 0 || needs_sweep(m) ||
                 retained_next_expiry(m->retained) <= now_ms ||
                 dedup_next_expiry(m->dedup) <= now_ms ||
                 groups_next_due(m->groups) <= now_ms;

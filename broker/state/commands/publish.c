@@ -199,6 +199,9 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     if (r.lacks_group || r.is_ambiguous) {
         step_refuse(result, r.lacks_group ? STEP_NO_GROUP : STEP_SET_AMBIGUOUS);
     }
+    if (r.is_too_old) {
+        step_refuse(result, STEP_SET_TOO_OLD);
+    }
     if (r.retained_full && is_step &&
         machine_level(m) >= RETAINED_REFUSAL_LEVEL) {
         step_refuse(result, STEP_RETAINED_FULL);

@@ -9,6 +9,7 @@
 #include "broker/state/commands/sets.h"
 #include "broker/state/commands/subscribe.h"
 #include "broker/state/ground/ended/ended.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/will.h"
 
@@ -144,6 +145,7 @@ void machine_do_expire(struct machine *m, const struct command_expire *c,
         (void)retained_expire(m->retained, m->at.stamp_ms, left);
     }
     sets_sweep(m, slice(c->max));
+    latest_only_sweep(m, slice(c->max));
     dedup_expire(m->dedup, m->at.stamp_ms);
     ended_trim(m->ended, slice(c->max));
 }

@@ -13,7 +13,8 @@ enum {
     IS_DUE = 1U << 1,
     HAS_FIRED = 1U << 2,
     REPEAT_DIFFERS = 1U << 3,
-    ALL_FLAGS = IS_CANCELLED | IS_DUE | HAS_FIRED | REPEAT_DIFFERS,
+    IS_TOO_OLD = 1U << 4,
+    ALL_FLAGS = IS_CANCELLED | IS_DUE | HAS_FIRED | REPEAT_DIFFERS | IS_TOO_OLD,
 };
 
 static void encode(void *ctx, const struct row *row, struct buf *out)
@@ -23,7 +24,8 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     buf_add_u8(out, (set->is_cancelled ? IS_CANCELLED : 0) |
                         (set->is_due ? IS_DUE : 0) |
                         (set->has_fired ? HAS_FIRED : 0) |
-                        (set->repeat_differs ? REPEAT_DIFFERS : 0));
+                        (set->repeat_differs ? REPEAT_DIFFERS : 0) |
+                        (set->is_too_old ? IS_TOO_OLD : 0));
     buf_add_u32(out, set->size);
     buf_add_u32(out, set->added);
     buf_add_u32(out, set->done);
@@ -55,6 +57,7 @@ void job_sets_close(struct job_sets *sets)
         set_free(set);
     }
     u64map_close(&sets->by_id);
+    ordered_close(&sets->filling);
     ordered_close(&sets->reviews);
     ordered_close(&sets->sweeps);
 }
@@ -70,10 +73,18 @@ static void note_change(struct job_sets *sets, struct job_set *set)
     }
 }
 
+static void review_filling(struct job_sets *sets, struct job_set *set)
+{
+    row_list_set(&sets->filling, &set->row,
+                 set->added < set->size && !set->is_cancelled &&
+                     !set->is_too_old);
+}
+
 static void insert(struct job_sets *sets, struct job_set *set)
 {
     const void *before = u64map_put(&sets->by_id, set->row.key, set);
     assert(before == NULL);
+    review_filling(sets, set);
     note_change(sets, set);
 }
 
@@ -92,6 +103,7 @@ struct job_set *job_sets_get(const struct job_sets *sets, uint64_t id)
 
 void job_sets_remove(struct job_sets *sets, struct job_set *set)
 {
+    row_list_set(&sets->filling, &set->row, false);
     row_list_set(&sets->reviews, &set->row, false);
     row_list_set(&sets->sweeps, &set->row, false);
     (void)u64map_remove(&sets->by_id, set->row.key);
@@ -145,6 +157,7 @@ void job_sets_note_added(struct job_sets *sets, uint64_t id, uint64_t job)
     if (set != NULL) {
         set->digest = extend(set->digest, job);
         set->added++;
+        review_filling(sets, set);
         note_change(sets, set);
     }
 }
@@ -208,10 +221,18 @@ void job_sets_forget_records(struct job_sets *sets)
     }
 }
 
+void job_sets_make_too_old(struct job_sets *sets, struct job_set *set)
+{
+    rows_touch(sets->rows, &set->row);
+    set->is_too_old = true;
+    review_filling(sets, set);
+}
+
 void job_sets_cancel(struct job_sets *sets, struct job_set *set)
 {
     rows_touch(sets->rows, &set->row);
     set->is_cancelled = true;
+    review_filling(sets, set);
     note_change(sets, set);
 }
 
@@ -260,7 +281,8 @@ int job_sets_load(struct job_sets *sets, uint64_t id, struct bytes value)
     struct job_set set = {.is_cancelled = (flags & IS_CANCELLED) != 0,
                           .is_due = (flags & IS_DUE) != 0,
                           .has_fired = (flags & HAS_FIRED) != 0,
-                          .repeat_differs = (flags & REPEAT_DIFFERS) != 0};
+                          .repeat_differs = (flags & REPEAT_DIFFERS) != 0,
+                          .is_too_old = (flags & IS_TOO_OLD) != 0};
     set.size = reader_u32(&r);
     set.added = reader_u32(&r);
     set.done = reader_u32(&r);

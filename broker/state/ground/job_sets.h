@@ -20,6 +20,7 @@ struct job_set {
     uint64_t repeat_digest; /* the same of the repeated ones */
     uint32_t repeated;      /* their number */
     bool repeat_differs;    /* as of the last repeat that has caught up */
+    bool is_too_old;        /* latest_only has forgotten newer jobs */
     bool is_cancelled;
     bool is_due;    /* its time-out has been brought forward */
     bool has_fired; /* it only stays to drop its cancelled jobs */
@@ -33,7 +34,8 @@ struct job_set {
 struct job_sets {
     struct rows *rows;
     struct u64map by_id;
-    /* These two are by id. */
+    /* These three are by id. */
+    struct ordered filling; /* may still get jobs, and are not too old */
     struct ordered reviews; /* may have to become due, or be removed */
     struct ordered sweeps;  /* cancelled, with waiting entries */
 };
@@ -63,6 +65,7 @@ void job_sets_note_cancelled(struct job_sets *sets, uint64_t id);
 
 /* Sets `on_disk` of all sets to 0. */
 void job_sets_forget_records(struct job_sets *sets);
+void job_sets_make_too_old(struct job_sets *sets, struct job_set *set);
 void job_sets_cancel(struct job_sets *sets, struct job_set *set);
 
 /* The number of its jobs that a queue still has. */

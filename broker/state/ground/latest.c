@@ -11,7 +11,8 @@ enum {
     IS_OBSOLETE = 1U << 1,
     HAS_LETTER = 1U << 2,
     HAS_NEWER = 1U << 3,
-    ALL_FLAGS = LOST_PLACE | IS_OBSOLETE | HAS_LETTER | HAS_NEWER,
+    IS_KEPT = 1U << 4,
+    ALL_FLAGS = LOST_PLACE | IS_OBSOLETE | HAS_LETTER | HAS_NEWER | IS_KEPT,
 };
 
 static void encode(void *ctx, const struct row *row, struct buf *out)
@@ -22,11 +23,13 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     buf_add_u8(out, (key->lost_place ? LOST_PLACE : 0) |
                         (key->is_obsolete ? IS_OBSOLETE : 0) |
                         (key->letter != 0 ? HAS_LETTER : 0) |
-                        (key->newer != NULL ? HAS_NEWER : 0));
+                        (key->newer != NULL ? HAS_NEWER : 0) |
+                        (key->is_kept ? IS_KEPT : 0));
     buf_add_u64(out, key->digest.high);
     buf_add_u64(out, key->digest.low);
     buf_add_uvarint(out, key->group);
     buf_add_uvarint(out, key->newest);
+    buf_add_uvarint(out, key->born);
     buf_add_uvarint(out, key->letters_from);
     buf_add_uvarint(out, key->record);
     buf_add_u8(out, key->on_disk);
@@ -62,6 +65,7 @@ void latest_close(struct latest *all)
     u64map_close(&all->by_digest);
     ordered_close(&all->reviews);
     ordered_close(&all->lettered);
+    ordered_close(&all->kept);
 }
 
 /* Dead letters belong to the name, which a later group can have again. */
@@ -121,6 +125,33 @@ void latest_set_letter(struct latest *all, struct latest_key *key,
     row_list_set(&all->lettered, &key->row, letter != 0);
 }
 
+static bool is_born_before(const void *element, const void *other)
+{
+    const struct latest_key *a = element;
+    const struct latest_key *b = other;
+    return a->born != b->born ? a->born < b->born : a->row.key < b->row.key;
+}
+
+static void list_kept(struct latest *all, struct latest_key *key)
+{
+    struct ordered_pos pos = ordered_seek(&all->kept, is_born_before, key);
+    assert((ordered_at(&all->kept, pos) == key) != key->is_kept);
+    if (key->is_kept) {
+        ordered_insert(&all->kept, pos, key);
+    } else {
+        ordered_remove(&all->kept, pos);
+    }
+}
+
+void latest_set_kept(struct latest *all, struct latest_key *key, bool is_kept)
+{
+    if (key->is_kept != is_kept) {
+        rows_touch(all->rows, &key->row);
+        key->is_kept = is_kept;
+        list_kept(all, key);
+    }
+}
+
 void latest_forget_records(struct latest *all)
 {
     size_t cursor = 0;
@@ -136,6 +167,7 @@ void latest_remove(struct latest *all, struct latest_key *key)
 {
     assert(key->newer == NULL);
     latest_make_obsolete(all, key);
+    latest_set_kept(all, key, false);
     row_list_set(&all->reviews, &key->row, false);
     (void)u64map_remove(&all->by_id, key->row.key);
     rows_remove(all->rows, &key->row);
@@ -161,11 +193,13 @@ struct latest_key *latest_load(struct latest *all, struct bodies *bodies,
     struct reader r = reader_of(value);
     unsigned flags = reader_u8(&r);
     struct latest_key key = {.lost_place = (flags & LOST_PLACE) != 0,
-                             .is_obsolete = (flags & IS_OBSOLETE) != 0};
+                             .is_obsolete = (flags & IS_OBSOLETE) != 0,
+                             .is_kept = (flags & IS_KEPT) != 0};
     key.digest.high = reader_u64(&r);
     key.digest.low = reader_u64(&r);
     key.group = reader_uvarint(&r);
     key.newest = reader_uvarint(&r);
+    key.born = reader_uvarint(&r);
     key.letters_from = reader_uvarint(&r);
     key.record = reader_uvarint(&r);
     key.on_disk = reader_u8(&r);
@@ -174,6 +208,7 @@ struct latest_key *latest_load(struct latest *all, struct bodies *bodies,
     const struct latest_job newer =
         has_newer ? decode_newer(&r, bodies) : (struct latest_job){0};
     if (!reader_done(&r) || flags > ALL_FLAGS || id == 0 ||
+        (key.is_kept && has_newer) ||
         (key.is_obsolete ? has_newer : latest_find(all, key.digest) != NULL)) {
         return NULL;
     }
@@ -181,6 +216,9 @@ struct latest_key *latest_load(struct latest *all, struct bodies *bodies,
     struct latest_key *loaded = mem_dup(&key, sizeof key);
     rows_adopt(all->rows, &loaded->row, ROW_LATEST, id);
     insert(all, loaded);
+    if (loaded->is_kept) {
+        list_kept(all, loaded);
+    }
     return loaded;
 }
 

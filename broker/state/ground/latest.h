@@ -1,5 +1,6 @@
 /* The rows of the policy `latest_only`, one for each group and topic that has
- * an unfinished job or a dead letter. model/latest_only.h has the rules.
+ * an unfinished job or a dead letter, or that an older job set may still reach.
+ * model/latest_only.h has the rules.
  *
  * Needs LATEST_ONLY_LEVEL. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_LATEST_H
@@ -19,6 +20,7 @@ struct latest_key {
     struct pair digest;       /* of the group's name and the topic */
     uint64_t group;           /* its id; the row can outlast it */
     uint64_t newest;          /* the number of the newest job's message */
+    uint64_t born;            /* the id of that job's set, or else `newest` */
     uint64_t letters_from;    /* dead letters with lower ids are outdated */
     struct latest_job *newer; /* NULL: none */
     uint64_t record;          /* lane_key() of the queued job's last record */
@@ -26,6 +28,7 @@ struct latest_key {
     uint8_t on_disk;          /* its records; two while it moves */
     bool lost_place;  /* a newer job cannot take the queued job's place */
     bool is_obsolete; /* another row has the topic, and the job never runs */
+    bool is_kept;     /* it stays only for older job sets */
 
     bool is_purged;            /* only until the end of the command */
     struct group_entry *entry; /* the queued job, if in memory; derived */
@@ -38,6 +41,7 @@ struct latest {
     /* These two are by id. */
     struct ordered reviews;
     struct ordered lettered; /* those with a letter */
+    struct ordered kept;     /* those with is_kept, by `born` and id */
     uint64_t large_bytes;    /* of the newer jobs of all groups; derived */
 };
 
@@ -55,6 +59,8 @@ struct latest_key *latest_find(const struct latest *all, struct pair digest);
 void latest_make_obsolete(struct latest *all, struct latest_key *key);
 void latest_set_letter(struct latest *all, struct latest_key *key,
                        uint64_t letter);
+/* `born` must not change while a key is kept. */
+void latest_set_kept(struct latest *all, struct latest_key *key, bool is_kept);
 /* Sets `on_disk` of all keys to 0. */
 void latest_forget_records(struct latest *all);
 /* It must have no newer job. */

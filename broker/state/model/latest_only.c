@@ -20,6 +20,11 @@
 #define SMALL_JOB_BYTES     1024U
 #define LARGE_BYTES_DIVISOR 4U
 #define LARGE_BYTES_FLOOR   (256U << 10)
+/* One row may be kept for job sets for so many of max_dedup_keys. By default,
+ * that is enough for the topics of a whole set. */
+#define KEYS_PER_KEPT_ROW 2U
+/* Keeping a row takes a step to give up on a set, and one to remove a row. */
+#define KEEP_SWEEP_STEPS 2U
 
 static void review_later(struct machine *m, struct latest_key *key)
 {
@@ -71,7 +76,65 @@ static void drop_newer(struct machine *m, struct latest_key *key,
     body_unref(m->bodies, job.body);
 }
 
+/* ---- rows that are kept for job sets */
+
+static struct job_set *oldest_filling_set(const struct machine *m)
+{
+    return ordered_at(&m->sets.filling, ordered_first());
+}
+
+static bool has_older_set(const struct machine *m, const struct latest_key *key)
+{
+    const struct job_set *set = oldest_filling_set(m);
+    return set != NULL && set->row.key < key->born;
+}
+
+bool latest_only_needs_sweep(const struct machine *m)
+{
+    const struct ordered *kept = &m->latest.kept;
+    return kept->count > 0 &&
+           (!has_older_set(m, ordered_at(kept, ordered_first())) ||
+            kept->count > machine_dedup_max(m) / KEYS_PER_KEPT_ROW);
+}
+
+void latest_only_sweep(struct machine *m, size_t max)
+{
+    for (; max > 0 && latest_only_needs_sweep(m); max--) {
+        struct latest_key *key = ordered_at(&m->latest.kept, ordered_first());
+        if (has_older_set(m, key)) {
+            job_sets_make_too_old(&m->sets, oldest_filling_set(m));
+        } else {
+            latest_remove(&m->latest, key);
+        }
+    }
+}
+
+/* For a row that has neither a job nor a dead letter. */
+static void keep_or_remove(struct machine *m, struct latest_key *key)
+{
+    if (key->is_obsolete || !has_older_set(m, key)) {
+        latest_remove(&m->latest, key);
+    } else {
+        latest_set_kept(&m->latest, key, true);
+        latest_only_sweep(m, KEEP_SWEEP_STEPS);
+    }
+}
+
 /* ---- new jobs */
+
+static uint64_t birth_of(const struct body *body,
+                         const struct group_origin *origin)
+{
+    return origin->marks.set != 0 ? origin->marks.set : body->row.key;
+}
+
+/* Has the topic had a newer job? Within a set, the later index is newer. */
+static bool is_outdated(const struct latest_key *key, const struct body *body,
+                        const struct group_origin *origin)
+{
+    uint64_t born = birth_of(body, origin);
+    return born != key->born ? born < key->born : body->row.key < key->newest;
+}
 
 /* The lane whose range includes this lane_key(), or NULL. */
 static const struct lane *lane_around(const struct machine *m, uint64_t record)
@@ -114,6 +177,7 @@ static struct latest_key *renew(struct machine *m, struct latest_key *old)
     struct latest_key *key =
         latest_add(&m->latest, machine_new_id(m), old->group, old->digest);
     key->newest = old->newest;
+    key->born = old->born;
     key->letters_from = old->letters_from;
     latest_set_letter(&m->latest, key, letter);
     review_later(m, old);
@@ -124,7 +188,8 @@ static struct latest_key *renew(struct machine *m, struct latest_key *old)
 /* A group that moves its jobs to `g` does not get this new one. Its own job of
  * the topic could arrive when `g` has finished and forgotten the new one. */
 static void replace_in_predecessors(struct machine *m, const struct group *g,
-                                    const struct body *body)
+                                    const struct body *body,
+                                    const struct group_origin *origin)
 {
     const struct ordered *handing = handover_groups(m->groups);
     const struct group *from = NULL;
@@ -138,7 +203,7 @@ static void replace_in_predecessors(struct machine *m, const struct group *g,
             latest_digest(from, message_topic(body->message));
         struct latest_key *key = latest_find(&m->latest, digest);
         if (key == NULL || key->digest.high != digest.high ||
-            key->newest >= body->row.key ||
+            key->newest == body->row.key || is_outdated(key, body, origin) ||
             !(key->entry != NULL ? key->entry->body != body
                                  : key->on_disk > 0 && is_in_backlog(m, key))) {
             continue;
@@ -175,12 +240,15 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
     }
     bool is_replay = origin->replays != 0;
     if (is_replay ? origin->replays < key->letters_from
-                  : body->row.key < key->newest) {
+                  : is_outdated(key, body, origin)) {
         marks_drop_job(m, g, body, origin->marks, GROUP_DROP_REPLACED);
         return false;
     }
+    latest_set_kept(&m->latest, key, false);
     if (!is_replay) {
-        replace_in_predecessors(m, g, body);
+        replace_in_predecessors(m, g, body, origin);
+        key->newest = body->row.key;
+        key->born = birth_of(body, origin);
     }
     bool had_newer = key->newer != NULL;
     if (had_newer) {
@@ -188,7 +256,6 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
     }
     rows_touch(m->rows, &key->row);
     key->group = g->row.key;
-    key->newest = is_replay ? key->newest : body->row.key;
     key->letters_from = (is_replay ? origin->replays : m->last_id) + 1;
     review_later(m, key);
     if (key->entry == NULL && key->on_disk > 0 &&
@@ -205,6 +272,18 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
         mem_dup(&(struct latest_job){body, *origin}, sizeof *key->newer);
     count_newer(m, key);
     return false;
+}
+
+bool latest_only_outdates_letter(const struct machine *m, const struct group *g,
+                                 struct bytes topic, uint64_t letter)
+{
+    if (g == NULL || !latest_only_applies(g)) {
+        return false;
+    }
+    const struct pair digest = latest_digest(g, topic);
+    const struct latest_key *key = latest_find(&m->latest, digest);
+    return key != NULL && key->digest.high == digest.high &&
+           letter < key->letters_from;
 }
 
 struct body *latest_only_exchange(struct machine *m, struct group *g,
@@ -358,8 +437,8 @@ static void review(struct machine *m, struct latest_key *key)
         review_later(m, key);
     } else if (key->newer != NULL) {
         append(m, key, take_newer(m, key));
-    } else if (key->letter == 0) {
-        latest_remove(&m->latest, key);
+    } else if (key->letter == 0 && !key->is_kept) {
+        keep_or_remove(m, key);
     }
 }
 

@@ -13,6 +13,11 @@
  * row also outlasts its last job, and its group, while a replay could bring
  * back an older job.
  *
+ * A job of a set is as old as that set, so a producer that resumes after a
+ * crash replaces no newer job. Therefore a row is also *kept* while an older
+ * set lacks jobs. If too many are, the oldest such set becomes too old, and its
+ * further jobs are refused.
+ *
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_MODEL_LATEST_ONLY_H
 #define BROKER_STATE_MODEL_LATEST_ONLY_H
@@ -33,6 +38,10 @@ static inline bool latest_only_applies(const struct group *g)
  * the mark that `origin` then has. Otherwise it has been dealt with. */
 bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
                        struct group_origin *origin);
+/* Would latest_only_admit() drop a replay of the dead letter with this id?
+ * `g` may be NULL. */
+bool latest_only_outdates_letter(const struct machine *m, const struct group *g,
+                                 struct bytes topic, uint64_t letter);
 /* `job` is leaving a lane. If a newer job takes its place, this changes `job`,
  * and returns a reference to the newer body; otherwise NULL. */
 struct body *latest_only_exchange(struct machine *m, struct group *g,
@@ -60,6 +69,10 @@ void latest_only_note_letter(struct machine *m, const struct group_entry *e);
 
 /* At the end of a command: moves the newer jobs that can go on. */
 void latest_only_review(struct machine *m);
+
+/* For EXPIRE: removes up to `max` kept rows that no job set needs. */
+bool latest_only_needs_sweep(const struct machine *m);
+void latest_only_sweep(struct machine *m, size_t max);
 
 /* After the groups and the job sets. Returns 0 or ERR_CORRUPT. */
 int latest_only_load(struct machine *m, uint64_t id, struct bytes value);

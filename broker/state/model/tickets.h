@@ -13,12 +13,13 @@
 
 struct machine;
 
-/* Why a replay has left a letter in its list. */
+/* Why a replay has not queued a letter. It stays, except for the last cause. */
 enum ticket_cause {
     TICKET_DENIED,       /* its publisher is not authorized */
     TICKET_AMBIGUOUS,    /* the topic that was sent has a delay or a key */
     TICKET_TOO_LARGE,    /* it exceeds message_size_limit */
     TICKET_UNREPLAYABLE, /* see letter.is_final */
+    TICKET_REPLACED,     /* latest_only has had a newer job of its topic */
     TICKET_CAUSES
 };
 

@@ -10,6 +10,7 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/job_ends.h"
+#include "broker/state/model/latest_only.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
@@ -638,13 +639,19 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
                                ? fit_of(m, name, msg)
                                : BACKLOG_NO_ROOM;
     enum letter_fate fate = LETTER_REPLAYED;
+    bool is_replaced = latest_only_outdates_letter(
+        m, groups_named(m->groups, name), parts.topic, record->id);
     if (fit != BACKLOG_FITS) {
         ticket_mark_full(m, ticket);
         /* The next unmatched message may be for another group. */
         bool ends = fit == BACKLOG_NO_ROOM && !letters_are_groupless(name);
         fate = ends ? LETTER_NO_ROOM : LETTER_STAYS;
     } else if (send_again(m, name, msg, &letter, is_wanted)) {
-        ticket_count(m, ticket);
+        if (is_replaced) {
+            ticket_count_left(m, ticket, TICKET_REPLACED);
+        } else {
+            ticket_count(m, ticket);
+        }
         answers_remove_failure(m, parts.properties);
     } else if (machine_level(m) < LETTER_FLOW_LEVEL) {
         letters_keep(m, name, &letter);

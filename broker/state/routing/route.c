@@ -669,7 +669,8 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
-        (context->set != 0 && !set_queue_promise(&r, plan.groups, &result)) ||
+        (context->set != 0 &&
+         !set_queue_promise(&r, context->set, plan.groups, &result)) ||
         (context->needs_group && !promise_group(&r, &plan, &result)) ||
         (context->step && !promise_queue(&r, &plan)) ||
         (context->can_wait && !finds_room(&r, &plan))) {

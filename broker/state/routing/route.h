@@ -50,6 +50,7 @@ struct route_result {
     bool only_unretained;  /* a limit on retained messages caused `reason` */
     bool retained_full;    /* refused at the cluster's limit on those */
     bool lacks_group;      /* refused because of `needs_group` or `set` */
+    bool is_too_old;       /* refused; see job_set.is_too_old */
     bool is_ambiguous;     /* refused, because a set counts only one queue */
     uint32_t fanout_bytes; /* see struct machine_result */
     uint64_t refuser;      /* the group whose own limit refused it, or 0 */

@@ -1,8 +1,9 @@
 #include "broker/state/routing/set_queue.h"
 
 #include "base/counter.h"
+#include "broker/state/model/latest_only.h"
 
-bool set_queue_promise(struct routing *r, size_t groups,
+bool set_queue_promise(struct routing *r, uint64_t set, size_t groups,
                        struct route_result *refusal)
 {
     struct machine *m = r->m;
@@ -26,6 +27,11 @@ bool set_queue_promise(struct routing *r, size_t groups,
     refusal->lacks_group = chosen == NULL;
     refusal->is_ambiguous = queues > 1;
     if (chosen == NULL || queues > 1) {
+        return false;
+    }
+    refusal->is_too_old =
+        latest_only_applies(chosen) && job_sets_get(&m->sets, set)->is_too_old;
+    if (refusal->is_too_old) {
         return false;
     }
     if (deliver_group_outlook(r, chosen) != DELIVER_QUEUED) {

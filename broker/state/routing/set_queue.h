@@ -9,7 +9,7 @@
 
 /* Promises the job to one of the first `groups` of m->group_ids. Otherwise it
  * returns false, and `refusal` says why unless that queue is full. */
-bool set_queue_promise(struct routing *r, size_t groups,
+bool set_queue_promise(struct routing *r, uint64_t set, size_t groups,
                        struct route_result *refusal);
 
 #endif

@@ -9,6 +9,7 @@
 #include "broker/session/step.h"
 #include "broker/state/model/machine_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #define HASH_EVERY 16U
@@ -126,11 +127,37 @@ static void add_job(struct mq_node *n, unsigned queue, uint32_t set,
                                          name_of(&name, queue, set)});
 }
 
+static void add_plain_job(struct mq_node *n, unsigned queue,
+                          struct rand *random)
+{
+    uint64_t job = rand_below(random, SETS_SIZE_MAX);
+    uint8_t payload[sizeof job];
+    char topic[32];
+    char key[24];
+    (void)bytes_put_u64(payload, job);
+    (void)snprintf(topic, sizeof topic, "q%u/%u", queue, sets_topic_of(job));
+    (void)snprintf(key, sizeof key, "%" PRIu64, rand_below(random, UINT32_MAX));
+    struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = UINT32_MAX,
+                    .message = {.topic = bytes_str(topic),
+                                .payload = {payload, sizeof payload},
+                                .qos = 1}}};
+    step_describe(&c,
+                  &(struct step){.key = bytes_str(key), .needs_group = true},
+                  (struct delayed_owner){true, bytes_str(CALLER)});
+    mq_submit(n, &c);
+}
+
 static void produce(struct sets_run *run, struct mq_node *n, unsigned queue,
                     struct rand *random, bool calm)
 {
     const struct set_queue *q = &run->queues[queue];
-    if (q->is_open && q->added < q->size) {
+    bool is_slow = queue == 0 && q->opened % 4 == 1 && !calm;
+    if (q->is_open && q->added < q->size && is_slow &&
+        rand_below(random, 8) != 0) {
+        add_plain_job(n, queue, random);
+    } else if (q->is_open && q->added < q->size) {
         uint64_t from = saturating_sub(q->added, rand_below(random, 3));
         uint64_t to = min_u64(q->added + 1 + rand_below(random, 50), q->size);
         for (uint64_t index = from; index < to; index++) {
@@ -258,6 +285,7 @@ static bool node_rests(const void *m)
 {
     const struct sets_run *run = sets_run_of(m);
     bool rests = run->reference->sets.by_id.count == 0 &&
+                 run->reference->latest.kept.count == 0 &&
                  lanes_totals(run->reference->lanes)->queued == 0;
     for (unsigned i = 0; i < SETS_QUEUES; i++) {
         rests = rests && !run->queues[i].is_open && sets_jobs_left(run, i) == 0;

@@ -212,6 +212,8 @@ static void note_open(struct sets_run *run, const struct command_publish *p)
                        (letters != NULL && letters->request_count > 0);
     q->before = g != NULL ? g->counts : (struct group_counts){0};
     memset(q->is_acknowledged, 0, sizeof q->is_acknowledged);
+    memset(q->is_overtaken, 0, sizeof q->is_overtaken);
+    memset(q->is_outdated, 0, sizeof q->is_outdated);
 }
 
 /* Each name of a set or a group, and each topic, has its queue's digit. */
@@ -232,8 +234,17 @@ static void note_job(struct sets_run *run, const struct command_publish *p)
         job != (uint64_t)q->opened * SETS_SIZE_MAX + q->added) {
         sim_fail("T3: job %" PRIu64 " is accepted out of turn", job);
     }
-    q->added++;
+    q->is_outdated[q->added++] =
+        q->is_overtaken[sets_topic_of(job)] && !q->has_two_groups;
     q->newest[sets_topic_of(job)] = q->last_job = job;
+}
+
+static void note_plain_job(struct sets_run *run,
+                           const struct command_publish *p)
+{
+    struct set_queue *q = &run->queues[queue_in(p->message.topic)];
+    q->has_strangers = true;
+    q->is_overtaken[sets_topic_of(number_in(p->message.payload))] = true;
 }
 
 static void note_cancel(struct sets_run *run, const struct command_publish *p,
@@ -268,6 +279,8 @@ static void note_command(struct sets_run *run, const struct command *c,
         note_job(run, &c->publish);
     } else if (c->publish.delayed) {
         note_cancel(run, &c->publish, result->id);
+    } else if (c->publish.step.needs_group) {
+        note_plain_job(run, &c->publish);
     }
 }
 
@@ -282,10 +295,15 @@ static void check_running(struct set_queue *q, const struct group *g)
                 container_of(held, const struct group_entry, link);
             uint64_t job = number_in(message_payload(e->body->message));
             unsigned topic = sets_topic_of(job);
-            bool is_late = job < q->started[topic] && job > q->inherits_upto;
+            bool is_late = job < q->started[topic] && job > q->inherits_upto &&
+                           job >= SETS_SIZE_MAX;
             if (g->policy.latest_only && (is_running[topic] || is_late)) {
                 sim_fail("T5: job %" PRIu64 " runs beside or after %" PRIu64,
                          job, q->started[topic]);
+            }
+            if (g->policy.latest_only && job / SETS_SIZE_MAX == q->opened &&
+                q->is_outdated[job % SETS_SIZE_MAX]) {
+                sim_fail("T7: job %" PRIu64 " runs, but is outdated", job);
             }
             is_running[topic] = true;
             q->started[topic] = max_u64(q->started[topic], job);

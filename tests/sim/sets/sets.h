@@ -23,7 +23,8 @@ enum {
 };
 
 /* A job's payload begins with its number: that of its set, times SETS_SIZE_MAX,
- * plus its index. A follow-up has the numbers of its queue and its set. */
+ * plus its index. A follow-up has the numbers of its queue and its set. Set 0
+ * stands for the plain jobs that overtake a slow producer. */
 struct set_queue {
     /* An operator replaces its group with one of another name, and then
      * deletes the previous one, or moves its jobs. */
@@ -41,6 +42,8 @@ struct set_queue {
     struct group_counts before;   /* when it opened */
     uint64_t delivered_at_cancel; /* the group's count */
     bool is_acknowledged[SETS_SIZE_MAX];
+    bool is_overtaken[SETS_TOPICS];  /* by a plain job, since the set opened */
+    bool is_outdated[SETS_SIZE_MAX]; /* was added after that */
     uint64_t newest[SETS_TOPICS], started[SETS_TOPICS]; /* jobs */
 };
 
