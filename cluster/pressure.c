@@ -174,7 +174,8 @@ bool cluster_any_busy(const struct cluster *c)
 
 struct disk_budget cluster_disk_budget(const struct cluster *c)
 {
-    return pressure_disk_budget(c->core, c->pressure.usage.state.used);
+    return pressure_disk_budget(c->core, c->pressure.verdict.budget,
+                                c->pressure.usage.state.used);
 }
 
 void cluster_set_unwritten(struct cluster *c, uint64_t growth,

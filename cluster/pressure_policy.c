@@ -80,9 +80,11 @@ bool pressure_any_busy(const struct core *core)
     return core_role(core) == CLUSTER_LEADER && (s->busy | s->behind) != 0;
 }
 
-struct disk_budget pressure_disk_budget(const struct core *core, uint64_t data)
+struct disk_budget pressure_disk_budget(const struct core *core, uint64_t own,
+                                        uint64_t data)
 {
     const struct resource_summary *s = core_resources(core);
-    return disk_budget_of(s->disk_budget, space_reserve(s->storage_capacity),
-                          data);
+    uint64_t bytes =
+        s->disk_budget == 0 && s->disk_low != 0 ? own : s->disk_budget;
+    return disk_budget_of(bytes, space_reserve(s->storage_capacity), data);
 }

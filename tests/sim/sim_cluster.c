@@ -237,6 +237,7 @@ struct disk_budget cluster_disk_budget(const struct cluster *c)
 {
     const struct hardware *h = c->node->hardware;
     return pressure_disk_budget(c->node->core,
+                                h != NULL ? h->process.verdict.budget : 0,
                                 h != NULL ? h->process.usage.state.used : 0);
 }
 

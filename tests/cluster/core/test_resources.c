@@ -1,6 +1,8 @@
 /* Reports of disk and memory travel to the leader, and the summary back. */
 #include "tests/cluster/core/core_fixture.h"
 
+#include "cluster/pressure_policy.h"
+
 static void report(uint64_t id, struct resource_report r)
 {
     r.storage_capacity = 1000 * id;
@@ -63,6 +65,16 @@ Test(resources, every_node_learns_the_budget_that_a_majority_has)
     for (uint64_t id = 1; id <= NODES; id++) {
         cr_assert_eq(core_resources(nodes[id].core)->disk_budget, 20);
     }
+}
+
+/* As during an upgrade, because the last release reports none. */
+Test(resources, full_disks_without_a_reported_budget_are_not_ample)
+{
+    const struct core *core = nodes[1].core;
+    cr_assert_eq(pressure_disk_budget(core, 10, 0).bytes, DISK_BUDGET_AMPLE);
+    report(2, (struct resource_report){.disk_low = true});
+    report(3, (struct resource_report){.disk_low = true});
+    cr_assert_eq(pressure_disk_budget(core, 10, 0).bytes, 10);
 }
 
 Test(resources, one_node_that_is_low_on_memory_refuses_everywhere)
