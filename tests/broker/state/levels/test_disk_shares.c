@@ -102,6 +102,15 @@ Test(disk_shares, a_slow_consumer_refuses_no_publisher)
     world_close();
 }
 
+Test(disk_shares, a_message_that_no_receiver_can_store_is_refused)
+{
+    start_default_group();
+    unsigned accepted = fill("t/a", 1500);
+    cr_assert_lt(accepted, 1500);
+    cr_assert_eq(group_unfinished(the_group()), accepted);
+    world_close();
+}
+
 Test(disk_shares, a_full_leftover_costs_other_queues_nothing)
 {
     start_default_group();
