@@ -34,7 +34,7 @@
 /* The first look is this short, because most find nothing to do. */
 #define TRIM_PROBE    16u
 #define GROUP_SCAN_MS 1000u
-/* A side lane that waits to move is looked at again after this time. */
+/* A lane that waits to move is looked at again after this time. */
 #define SIDE_WAIT_MS 250U
 /* In bytes. A dead letter's error text is read too, but is not in its size. */
 #define TRIM_READ_MIN (64U << 10)
@@ -342,8 +342,8 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
             lane_is_of_group(lane) && backlog_side_notice(m, lane, now_ms);
         if (!plan_lane(m, lane, now_ms, &range)) {
             bool waits = waits_to_move(m, lane);
-            /* Side lanes can be so many that they would use up the looks. */
-            if (waits && lane->kind == LANE_SIDE) {
+            /* Such lanes can be so many that they would use up the looks. */
+            if (waits && (lane->kind == LANE_SIDE || looks > ROUND_LOOKS / 2)) {
                 lane_trim_at(lane, now_ms + SIDE_WAIT_MS);
                 waits = false;
             }

@@ -6,6 +6,7 @@
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/ground/groups/stream_marks.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/stalls/observer.h"
@@ -90,7 +91,8 @@ static bool plan_reader(const struct machine *m, const struct group *g,
         return true;
     }
     struct head_size room = backlog_group_room(m, g);
-    if (room.count == 0 || !stream_reader_is_open(m, g)) {
+    if (room.count == 0 || !stream_reader_is_open(m, g) ||
+        moves_group_waits(m, g)) {
         return false;
     }
     if (g->stream.filter.topics.len > 0) {
@@ -185,6 +187,7 @@ struct copying {
     const struct group *reader;
     struct head_size room; /* one message may exceed its bytes */
     size_t used;           /* bytes of the command, without `records` */
+    uint64_t round_bytes;
     struct buf records;
     struct buf json, note, value; /* scratch */
     uint32_t position;            /* after the last record or hole */
@@ -229,7 +232,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
     /* A large message travels alone, so that the entry fits into the log. */
     size_t used = c->used + c->records.len;
     if (c->room.count == 0 || c->room.bytes == 0 ||
-        (used > 0 && used + size > LANE_READ_BYTES)) {
+        (used > 0 && used + size > c->round_bytes)) {
         return false;
     }
     struct bytes value = item->value;
@@ -302,7 +305,7 @@ static struct group *reader_of_range(const struct machine *m,
 int stream_copy_propose(struct machine *m, const struct lane_read *read,
                         size_t used, struct buf *copies)
 {
-    struct copying c = {0};
+    struct copying c = {.round_bytes = moves_round_bytes(m)};
     bool all_moved = true;
     bool any_moved = false;
     int rc = 0;

@@ -34,13 +34,48 @@ static bool only_buries(const struct group *g)
            g->policy.on_max_age == SHARE_ON_MAX_AGE_DEAD_LETTER;
 }
 
-/* Each job in a head may be copied once more, as a dead letter. So heads shrink
- * once no job can leave them, but a few blocked jobs hold up no others. */
+/* A message in memory is a further copy while another receiver shares it, and
+ * may be copied once more, as a dead letter. So receivers hold less once no job
+ * can leave their heads, but a few blocked jobs hold up no others. */
+static bool is_enough(const struct machine *m, uint64_t count, uint64_t bytes)
+{
+    return m->moves.asides_wait && count >= HEAD_JOBS_MIN &&
+           bytes >= m->moves.head_bytes;
+}
+
+static bool has_idle_member(const struct group *g)
+{
+    const struct group_member *member = NULL;
+    for (struct ordered_pos at = ordered_first();
+         (member = ordered_at(&g->ready, at)) != NULL;
+         at = ordered_next(&g->ready, at)) {
+        if (member->assigned == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Jobs in flight count too, unless their consumer would stop an idle one. */
 static bool has_enough_jobs(const struct machine *m, const struct group *g)
 {
-    const struct head_size head = backlog_group_head(m, g);
-    return m->moves.asides_wait && head.count >= HEAD_JOBS_MIN &&
-           head.bytes >= m->moves.head_bytes;
+    return is_enough(m, group_head_count(g), g->waiting_bytes) ||
+           (is_enough(m, g->entry_count,
+                      g->waiting_bytes + g->assigned_bytes) &&
+            !has_idle_member(g));
+}
+
+/* Deleting or replaying its dead letters releases a failing queue. */
+static bool is_held(const struct machine *m, const struct group *g)
+{
+    return m->moves.deliveries_wait ||
+           (m->moves.failures_wait && only_buries(g)) ||
+           (group_awaits_disk(g) && group_letters(m->lanes, g) != NULL);
+}
+
+bool moves_group_waits(const struct machine *m, const struct group *g)
+{
+    return is_held(m, g) || has_enough_jobs(m, g);
 }
 
 bool moves_wait(const struct machine *m, const struct lane *lane)
@@ -49,13 +84,16 @@ bool moves_wait(const struct machine *m, const struct lane *lane)
         return (m->moves.replays_wait || m->moves.deliveries_wait) &&
                lane->request_count > 0 && lane->requests[0].replay;
     }
+    if (lane->kind == LANE_SESSION) {
+        const struct queue *q = &session_by_id(m, lane->owner)->durable->queue;
+        return m->moves.deliveries_wait ||
+               (lane == q->lane &&
+                is_enough(m, q->waiting + q->inflight - q->outside,
+                          q->waiting_bytes + q->inflight_bytes));
+    }
     if (!lane_is_of_group(lane)) {
-        return lane->kind == LANE_SESSION && m->moves.deliveries_wait;
+        return false;
     }
     const struct group *g = groups_get(m->groups, lane->owner);
-    /* Deleting or replaying its dead letters releases a failing queue. */
-    return m->moves.deliveries_wait ||
-           (lane->kind == LANE_GROUP && has_enough_jobs(m, g)) ||
-           (m->moves.failures_wait && only_buries(g)) ||
-           (group_awaits_disk(g) && group_letters(m->lanes, g) != NULL);
+    return lane->kind == LANE_GROUP ? moves_group_waits(m, g) : is_held(m, g);
 }

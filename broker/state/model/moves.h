@@ -10,13 +10,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct group;
 struct lane;
 struct machine;
 
 /* Zero-initialised limits nothing. */
 struct moves {
     uint64_t round_bytes; /* one record may exceed it; 0: no limit */
-    uint64_t head_bytes;  /* of one group, while `asides_wait` */
+    uint64_t head_bytes;  /* of one receiver, while `asides_wait` */
     bool asides_wait, replays_wait, deliveries_wait;
     bool failures_wait; /* see group_awaits_disk() */
 };
@@ -26,6 +27,8 @@ void moves_limit(struct machine *m, struct moves limits);
 uint64_t moves_round_bytes(const struct machine *m);
 /* Must a refill of this lane, or its replay, wait? */
 bool moves_wait(const struct machine *m, const struct lane *lane);
+/* The same for a group's main lane, or the stream that it reads. */
+bool moves_group_waits(const struct machine *m, const struct group *g);
 /* The bytes of jobs that may move from a head to side lanes at once; 0: none.
  * That adds to the data if other receivers share their messages. */
 uint64_t moves_aside_bytes(const struct machine *m);

@@ -1,5 +1,6 @@
 /* Backlogs on disk: order, bounds, and commands that come too late. */
 #include "broker/mqtt/levels.h"
+#include "broker/state/model/moves.h"
 #include "tests/broker/state/backlog_fixture.h"
 
 #define GROUP   "$share/g/t"
@@ -157,6 +158,43 @@ static const struct group *the_group(void)
 }
 
 /* ---- order */
+
+Test(backlog, many_sessions_that_wait_for_the_disk_hold_up_no_deletion)
+{
+    char client[16];
+    uint64_t last = 0;
+    moves_limit(f->m[1], (struct moves){.deliveries_wait = true});
+    for (unsigned n = 0; n < 8300; n++) { /* more than one round looks at */
+        (void)snprintf(client, sizeof client, "c%u", n);
+        (void)absent(client, client);
+        for (unsigned number = 0; number < 3; number++) {
+            (void)publish_sized(client, number, 1, 0);
+        }
+        last = resume(client);
+        got.count = 0;
+    }
+    leave(last);
+    (void)OPEN(f, .node = 1, .conn = ++next_conn, .client = client,
+               .clean = true);
+    for (unsigned rounds = 0; fixture_refill_once(f); rounds++) {
+        cr_assert_lt(rounds, 10, "the leader does not spin");
+    }
+    cr_assert_eq(fixture_backlog(f).lanes, 8299);
+}
+
+Test(backlog, a_session_that_does_not_answer_gets_little_on_a_full_disk)
+{
+    (void)absent("a", "t");
+    publish(0, 99);
+    moves_limit(f->m[1], (struct moves){.round_bytes = 1, .asides_wait = true});
+    (void)resume("a");
+    while (fixture_refill_once(f)) {
+        collect();
+    }
+    cr_assert_eq(got.count, 8);
+    consume();
+    expect_got(0, 99);
+}
 
 Test(backlog, an_absent_session_gets_everything_in_order)
 {

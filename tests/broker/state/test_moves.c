@@ -131,6 +131,31 @@ Test(moves, retries_take_little_space_while_failures_wait)
     cr_assert_geq(consumers[0].received, 100);
 }
 
+static void start_hanging_consumer(void)
+{
+    fill("declared=true prefetch=50");
+    limit((struct moves){.round_bytes = 1, .asides_wait = true});
+    consumers[0].answer = hold_all;
+    join(0, 1, false);
+    settle();
+}
+
+Test(moves, jobs_in_flight_count_towards_a_short_head)
+{
+    start_hanging_consumer();
+    cr_assert_leq(the_group()->entry_count, 8);
+    limit((struct moves){0});
+    cr_assert_gt(the_group()->entry_count, 8);
+}
+
+Test(moves, a_consumer_that_hangs_does_not_stop_an_idle_one)
+{
+    start_hanging_consumer();
+    join(1, 1, false);
+    settle();
+    cr_assert_eq(group_waiting(the_group()), 0);
+}
+
 Test(moves, a_waiting_replay_loses_no_letter)
 {
     fill("declared=true");

@@ -3,6 +3,7 @@
 
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/streams.h"
 
@@ -152,6 +153,48 @@ Test(streams, a_reader_replays_from_the_disk_and_then_follows_without_copies)
     cr_assert_gt(last_reader().unread, 0, "its head is full");
     expect_received(200, 599);
     cr_assert_eq(last_reader().lag, 0);
+}
+
+Test(streams, a_reader_waits_for_the_disk_budget)
+{
+    publish_jobs(0, 99, 1);
+    moves_limit(f->m[1], (struct moves){.deliveries_wait = true});
+    read_as(0, false, STREAM, STREAM_EARLIEST);
+    expect_nothing();
+    moves_limit(f->m[1], (struct moves){.round_bytes = 1});
+    expect_received(0, 99);
+}
+
+Test(streams, a_reader_that_hangs_gets_few_copies_on_a_full_disk)
+{
+    publish_jobs(0, 99, 1);
+    moves_limit(f->m[1], (struct moves){.round_bytes = 1, .asides_wait = true});
+    consumers[0].answer = hang;
+    read_as(0, false, STREAM, STREAM_EARLIEST);
+    settle();
+    cr_assert_eq(last_reader().group->entry_count, 8);
+}
+
+static enum answer reject(unsigned job)
+{
+    return ANSWER_REJECT;
+}
+
+Test(streams, a_failing_reader_does_not_fill_the_disk_with_dead_letters)
+{
+    publish_jobs(0, 99, 1);
+    (void)fixture_setting(f, "shared_group/g/" STREAM,
+                          "declared=true keep_dead_letters=true");
+    cr_assert(seek(SHARED, STREAM_EARLIEST));
+    moves_limit(f->m[1],
+                (struct moves){.round_bytes = 1, .failures_wait = true});
+    consumers[0].answer = reject;
+    read_as(0, false, SHARED, STREAM_EARLIEST);
+    settle();
+    cr_assert_leq(read_letters(SHARED), 32);
+    moves_limit(f->m[1], (struct moves){0});
+    settle();
+    cr_assert_eq(read_letters(SHARED), 100);
 }
 
 Test(streams, a_reader_switches_to_live_delivery_under_steady_traffic)

@@ -342,12 +342,18 @@ static bool ends_session(struct shortages *run)
 }
 
 /* A queue may wait only for room for its own dead letters, and its worker for
- * room for results. Those add to the data, because others share the jobs. */
+ * room for results. Those add to the data, because others share the jobs.
+ * Neither excuses a budget that stops all deliveries. */
 static bool is_idle(const struct shortages *run)
 {
     const struct group *g = queue_of(run);
-    return g != NULL && (group_unfinished(g) == 0 || run->refused_results > 0 ||
-                         (run->bad_jobs > 0 && group_awaits_disk(g)));
+    if (g == NULL || group_unfinished(g) == 0) {
+        return g != NULL;
+    }
+    const struct core *core = sim_leader(run->sim)->core;
+    return core_resources(core)->disk_budget != DISK_BUDGET_NONE &&
+           (run->refused_results > 0 ||
+            (run->bad_jobs > 0 && group_awaits_disk(g)));
 }
 
 static void work_in_shortage(struct shortages *run)
