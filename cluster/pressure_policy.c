@@ -84,7 +84,6 @@ struct disk_budget pressure_disk_budget(const struct core *core, uint64_t own,
                                         uint64_t data)
 {
     const struct resource_summary *s = core_resources(core);
-    uint64_t bytes =
-        s->disk_budget == 0 && s->disk_low != 0 ? own : s->disk_budget;
-    return disk_budget_of(bytes, space_reserve(s->storage_capacity), data);
+    return disk_budget_of(s->disk_budget != 0 ? s->disk_budget : own,
+                          space_reserve(s->storage_capacity), data);
 }

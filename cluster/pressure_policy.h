@@ -45,7 +45,7 @@ struct pressure_decision pressure_decide(struct core *core,
 /* See cluster_any_busy(). */
 bool pressure_any_busy(const struct core *core);
 /* See cluster_disk_budget(). `data` is the size of this node's state. Its `own`
- * budget applies if the disks are full, and too few nodes report theirs. */
+ * budget applies while too few nodes have reported theirs. */
 struct disk_budget pressure_disk_budget(const struct core *core, uint64_t own,
                                         uint64_t data);
 

@@ -67,14 +67,14 @@ Test(resources, every_node_learns_the_budget_that_a_majority_has)
     }
 }
 
-/* As during an upgrade, because the last release reports none. */
-Test(resources, full_disks_without_a_reported_budget_are_not_ample)
+/* As after an election, or beside nodes of the last release. */
+Test(resources, a_node_uses_its_own_budget_until_a_majority_has_reported)
 {
     const struct core *core = nodes[1].core;
-    cr_assert_eq(pressure_disk_budget(core, 10, 0).bytes, DISK_BUDGET_AMPLE);
-    report(2, (struct resource_report){.disk_low = true});
-    report(3, (struct resource_report){.disk_low = true});
     cr_assert_eq(pressure_disk_budget(core, 10, 0).bytes, 10);
+    report(2, (struct resource_report){.disk_budget = 30});
+    report(3, (struct resource_report){.disk_budget = 30});
+    cr_assert_eq(pressure_disk_budget(core, 10, 0).bytes, 30);
 }
 
 Test(resources, one_node_that_is_low_on_memory_refuses_everywhere)
