@@ -438,13 +438,16 @@ static uint64_t spare_bytes(const struct machine *m)
 }
 
 /* No command deletes the history, and deletions add to it. So it must not fill
- * the disk, even if queue_disk_max is far larger than that. */
+ * the disk, even if queue_disk_max is far larger than that. On full disks, it
+ * shrinks to its default size. */
 static uint64_t own_max_bytes(const struct machine *m,
                               const struct stream_info *s)
 {
     uint64_t disk = s->built_in ? settings_disk_auto(m) : 0;
-    uint64_t max = disk != 0 ? min_u64(s->record.max_bytes, disk / DISK_DIVISOR)
-                             : s->record.max_bytes;
+    uint64_t part = disk / (backlog_disks_are_full(m) ? HISTORY_DISK_DIVISOR
+                                                      : DISK_DIVISOR);
+    uint64_t max =
+        disk != 0 ? min_u64(s->record.max_bytes, part) : s->record.max_bytes;
     bool is_spare = s->lane != NULL && s->lane == lanes_spare(m->lanes);
     return is_spare ? min_u64(max, spare_bytes(m)) : max;
 }
