@@ -207,15 +207,13 @@ static void limit_moves(struct replica *r)
     uint64_t promised = budget.bytes < DISK_BUDGET_AMPLE
                             ? LETTER_GROWTH * backlog_memory_bytes(r->machine)
                             : 0;
-    bool failures_wait = letters <= promised;
     /* Each queue gets one round before its failures are known. */
     uint64_t spare = saturating_sub(letters, promised + growth);
     const struct moves limits = {
         .round_bytes = max_u64(spare / ROUND_BUDGET_DIVISOR, ROUND_BYTES_MIN),
         .head_bytes =
             max_u64(letters / ROUND_BUDGET_DIVISOR, DISK_BUDGET_TRICKLE),
-        .failures_wait = failures_wait,
-        .asides_wait = letters <= promised / LETTER_GROWTH,
+        .failures_wait = letters <= promised,
         .replays_wait = disk_budget_spare(budget, DISK_REPLAY) == 0,
         .deliveries_wait =
             awaits_checkpoint || disk_budget_spare(budget, DISK_DELIVERY) == 0};

@@ -730,6 +730,10 @@ void sim_node_install(struct sim_node *n)
     n->disk.fault = CLUSTER_DATA_INTACT;
     buf_swap(&n->disk.position, &n->staged_position);
     buf_swap(&n->disk.state, &n->staged_state);
+    if (n->hardware != NULL) { /* the staged file replaces the old one */
+        n->hardware->state_file = 0;
+        n->hardware->state_blocks = 0;
+    }
     uint64_t index = core_position_index(buf_bytes(&n->disk.position));
     n->last_index = index;
     sim_trace(n->sim, "node %d installed %d", (int)n->id, (int)index);

@@ -22,7 +22,7 @@ uint64_t moves_round_bytes(const struct machine *m)
 
 uint64_t moves_aside_bytes(const struct machine *m)
 {
-    if (m->moves.asides_wait) {
+    if (m->moves.failures_wait) {
         return 0;
     }
     return m->moves.round_bytes != 0 ? m->moves.round_bytes : UINT64_MAX;
@@ -39,7 +39,7 @@ static bool only_buries(const struct group *g)
  * can leave their heads, but a few blocked jobs hold up no others. */
 static bool is_enough(const struct machine *m, uint64_t count, uint64_t bytes)
 {
-    return m->moves.asides_wait && count >= HEAD_JOBS_MIN &&
+    return m->moves.failures_wait && count >= HEAD_JOBS_MIN &&
            bytes >= m->moves.head_bytes;
 }
 
@@ -95,5 +95,8 @@ bool moves_wait(const struct machine *m, const struct lane *lane)
         return false;
     }
     const struct group *g = groups_get(m->groups, lane->owner);
-    return lane->kind == LANE_GROUP ? moves_group_waits(m, g) : is_held(m, g);
+    /* The jobs in the head may wait for those in a key's lane. */
+    return lane->kind == LANE_SIDE && lane->side->has_key
+               ? is_held(m, g)
+               : moves_group_waits(m, g);
 }

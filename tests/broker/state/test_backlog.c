@@ -186,7 +186,8 @@ Test(backlog, a_session_that_does_not_answer_gets_little_on_a_full_disk)
 {
     (void)absent("a", "t");
     publish(0, 99);
-    moves_limit(f->m[1], (struct moves){.round_bytes = 1, .asides_wait = true});
+    moves_limit(f->m[1],
+                (struct moves){.round_bytes = 1, .failures_wait = true});
     (void)resume("a");
     while (fixture_refill_once(f)) {
         collect();

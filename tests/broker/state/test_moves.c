@@ -122,8 +122,7 @@ Test(moves, retries_take_little_space_while_failures_wait)
 {
     fill("declared=true on_reject=retry retry_min_s=600");
     set_limit("queue_head_max", "100");
-    limit((struct moves){
-        .round_bytes = 1, .failures_wait = true, .asides_wait = true});
+    limit(FULL);
     start_failing_consumer();
     cr_assert_leq(consumers[0].received, 20);
     cr_assert_null(the_group()->sides);
@@ -134,7 +133,7 @@ Test(moves, retries_take_little_space_while_failures_wait)
 static void start_hanging_consumer(void)
 {
     fill("declared=true prefetch=50");
-    limit((struct moves){.round_bytes = 1, .asides_wait = true});
+    limit(FULL);
     consumers[0].answer = hold_all;
     join(0, 1, false);
     settle();

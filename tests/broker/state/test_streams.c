@@ -168,7 +168,8 @@ Test(streams, a_reader_waits_for_the_disk_budget)
 Test(streams, a_reader_that_hangs_gets_few_copies_on_a_full_disk)
 {
     publish_jobs(0, 99, 1);
-    moves_limit(f->m[1], (struct moves){.round_bytes = 1, .asides_wait = true});
+    moves_limit(f->m[1],
+                (struct moves){.round_bytes = 1, .failures_wait = true});
     consumers[0].answer = hang;
     read_as(0, false, STREAM, STREAM_EARLIEST);
     settle();
