@@ -247,8 +247,6 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
     latest_set_kept(&m->latest, key, false);
     if (!is_replay) {
         replace_in_predecessors(m, g, body, origin);
-        key->newest = body->row.key;
-        key->born = birth_of(body, origin);
     }
     bool had_newer = key->newer != NULL;
     if (had_newer) {
@@ -256,6 +254,10 @@ bool latest_only_admit(struct machine *m, struct group *g, struct body *body,
     }
     rows_touch(m->rows, &key->row);
     key->group = g->row.key;
+    if (!is_replay) {
+        key->newest = body->row.key;
+        key->born = birth_of(body, origin);
+    }
     key->letters_from = (is_replay ? origin->replays : m->last_id) + 1;
     review_later(m, key);
     if (key->entry == NULL && key->on_disk > 0 &&
