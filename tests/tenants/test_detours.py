@@ -74,7 +74,7 @@ class DeadLetterTest(DetourCase):
         def fail():
             self.await_empty("$queue/work")
             return send(self.runaway.client, ["work"] * 25, SIZE)
-        self.exhaust(fail, 'tenant "$queue/failed" is at its share')
+        self.exhaust(fail, 'queue "$queue/failed" is at its share')
         self.shop.order()
 
 

@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/units.h"
+#include "broker/mqtt/topic.h"
 
 #include <inttypes.h>
 
@@ -86,12 +87,24 @@ void quota_put_amount(struct buf *out, enum quota_bound bound, uint64_t amount)
     }
 }
 
+/* A declared queue that names no tenant counts as one. */
+static bool is_queue(const struct quota_refusal *refusal)
+{
+    struct bytes label = bytes_str(refusal->label);
+    return refusal->bound == QUOTA_BACKLOG &&
+           (topic_starts_with(label, "$queue") ||
+            topic_starts_with(label, "$share"));
+}
+
 char *quota_refusal_text(const struct quota_refusal *refusal)
 {
     const struct quota_bound_info *info = &quota_bounds[refusal->bound];
     enum quota_source source = refusal->gauge.source;
     struct buf text = {0};
-    if (source == QUOTA_OF_BACKLOG) {
+    if (source != QUOTA_OF_LIMIT && is_queue(refusal)) {
+        buf_printf(&text, "queue \"%s\" is at its share of %s (",
+                   refusal->label, info->shared);
+    } else if (source == QUOTA_OF_BACKLOG) {
         buf_printf(
             &text, "one backlog of tenant \"%s\" is at its share of %s (",
             refusal->label, info->limit != NULL ? info->limit : info->shared);

@@ -89,7 +89,11 @@ bool retain_refuses(struct routing *r, const struct route_context *context)
         return false;
     }
     r->retained_full = retained_full(r->m, msg);
-    report_refusal(r->m);
+    if (context->completes_job) { /* its job waits, so nothing is lost */
+        machine_dropped(r->m, COUNTER_DROPPED_QUOTA, 1);
+    } else {
+        report_refusal(r->m);
+    }
     return true;
 }
 

@@ -24,6 +24,21 @@ static const char *remedy_of(enum quota_bound bound)
     return remedies[bound];
 }
 
+static void advise_remedy(struct finding *f, const struct quota_refusal *r)
+{
+    const struct quota_bound_info *info = &quota_bounds[r->bound];
+    const char *remedy = remedy_of(r->bound);
+    if (r->bound == QUOTA_READERS) {
+        finding_advise(f, "then %s", remedy);
+    } else if (r->gauge.source != QUOTA_OF_SHARE && info->limit != NULL) {
+        finding_advise(f, "then %s, or raise its %s", remedy, info->limit);
+    } else {
+        finding_advise(f, "then %s, or %s %s", remedy,
+                       r->bound == QUOTA_DISK ? "enlarge" : "raise",
+                       info->shared);
+    }
+}
+
 static void report_refusal(struct findings *out, const struct quota_refusal *r)
 {
     char *cause = quota_refusal_text(r);
@@ -38,8 +53,7 @@ static void report_refusal(struct findings *out, const struct quota_refusal *r)
     } else {
         finding_advise(f, "see what it holds");
         finding_command(f, "avocetctl tenants list");
-        finding_advise(f, "then %s%s", remedy_of(r->bound),
-                       r->bound == QUOTA_READERS ? "" : ", or raise the bound");
+        advise_remedy(f, r);
     }
     mem_free(cause);
 }
