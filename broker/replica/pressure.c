@@ -8,10 +8,9 @@
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
 #include "broker/state/backlog/space_forecast.h"
+#include "broker/state/commands/payment_grace.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/timeouts/repeats.h"
-
-#define PAYMENT_GRACE_MS 60000U
 
 /* NULL if none is pending. */
 static struct replica_proposal *newest_proposal(struct replica_proposals *all)
@@ -40,14 +39,33 @@ bool replica_holds_named_timeouts(const struct replica *r)
     return r->names_wait_ms != 0 && replica_now_ms(r) < r->names_wait_ms;
 }
 
+static bool disks_refuse_payments(const struct replica *r)
+{
+    return cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK &&
+           (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT));
+}
+
+/* Full disks have no room for the command, and hold all named time-outs. */
+void replica_postpone_timeout(struct replica *r,
+                              const struct command_publish *refused)
+{
+    struct command move;
+    if (!machine_clock(r->machine)->frozen && !disks_refuse_payments(r) &&
+        payment_grace_plan(r->machine, refused, replica_now_ms(r), &move)) {
+        struct buf out = {0};
+        command_encode(&out, &move);
+        replica_submit(r, buf_bytes(&out), NULL, NULL);
+        buf_close(&out);
+    }
+}
+
 void replica_shortage_step(struct replica *r)
 {
     if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
         r->shortage = (struct shortage_ledger){0};
         return;
     }
-    if (cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK &&
-        (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT))) {
+    if (disks_refuse_payments(r)) {
         r->names_wait_ms = replica_now_ms(r) + PAYMENT_GRACE_MS;
     }
     struct replica_proposal *newest = newest_proposal(&r->proposals);

@@ -29,6 +29,10 @@ bool replica_answers_duplicate(const struct replica *r,
 /* Both return true if the command is to be refused with 0x97, and count it. */
 bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish);
+/* Call for each message that this node refuses without proposing it. If it is
+ * a payment, its time-out waits; see state/commands/payment_grace.h. */
+void replica_postpone_timeout(struct replica *r,
+                              const struct command_publish *refused);
 bool replica_refuses_open(const struct replica *r,
                           const struct command_open *open);
 /* Describes the shortage for a refused client. NULL if no node is short. */

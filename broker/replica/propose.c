@@ -68,13 +68,31 @@ static uint8_t step_refusal_of(const struct replica *r)
     return machine_clock(r->machine)->frozen ? STEP_FROZEN : STEP_OK;
 }
 
+static void add_cause_text(struct exchange_batch *b, size_t i, const char *text)
+{
+    b->results[i].cause = (uint32_t)b->causes.len + 1;
+    buf_add(&b->causes, text, strlen(text) + 1);
+}
+
 static void add_cause(struct exchange_batch *b, size_t i,
                       const struct quota_refusal *refusal)
 {
     char *text = quota_refusal_text(refusal);
-    b->results[i].cause = (uint32_t)b->causes.len + 1;
-    buf_add(&b->causes, text, strlen(text) + 1);
+    add_cause_text(b, i, text);
     mem_free(text);
+}
+
+static bool shortage_refuses(struct replica *r, struct exchange_batch *b,
+                             size_t i, const struct command_publish *p)
+{
+    if (!replica_refuses_publish(r, p)) {
+        return false;
+    }
+    const char *text = replica_shortage_text(r);
+    if (text != NULL && step_refusal_of(r) == STEP_OK) {
+        add_cause_text(b, i, text);
+    }
+    return true;
 }
 
 static bool tenant_refuses(struct replica *r, struct exchange_batch *b,
@@ -111,11 +129,12 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
             b->results[i].duplicate = true;
             b->results[i].unlogged = true;
         } else if (command_publishes(&c) && !is_carried(b, i) &&
-                   (replica_refuses_publish(r, &c.publish) ||
+                   (shortage_refuses(r, b, i, &c.publish) ||
                     tenant_refuses(r, b, i, &c.publish))) {
             b->results[i].unlogged = true;
             b->results[i].reason = REASON_QUOTA_EXCEEDED;
             b->results[i].refusal = step_refusal_of(r);
+            replica_postpone_timeout(r, &c.publish);
         } else {
             buf_add(rest, start, (size_t)(reader.p - start));
             kept++;
@@ -375,6 +394,9 @@ void replica_submit(struct replica *r, struct bytes command,
     struct machine_result early = {0};
     if (done != NULL && valid && command_publishes(&c) &&
         answers_at_once(r, &c.publish, &early)) {
+        if (!early.duplicate) {
+            replica_postpone_timeout(r, &c.publish);
+        }
         done(ctx, 0, &early);
         return;
     }

@@ -10,7 +10,8 @@ from test_storage import data, fill_disk, small_disk
 
 QUOTA_EXCEEDED = 0x97
 SIZE = 100000
-SMALL_STORE = ["storage_map_size 24000000", "max_retained_bytes 1GB"]
+SMALL_STORE = ["storage_map_size 24000000", "max_retained_bytes 1GB",
+               "max_delayed_messages 1000000"]
 
 
 def publish(client, topic, payload, retain=False):

@@ -8,8 +8,10 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/state/commands/clock.h"
+#include "broker/state/commands/delayed_share.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/payment_grace.h"
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/commands/sets.h"
@@ -312,14 +314,15 @@ static bool is_full(const struct machine *m)
 static bool has_room(const struct machine *m, const struct command_publish *p,
                      const struct delayed_view *old)
 {
-    if (old->id == 0 && is_full(m)) {
+    uint64_t replaced = old->id != 0 ? message_parts_size(&old->message) : 0;
+    if ((old->id == 0 && is_full(m)) || delayed_share_refuses(m, p, replaced)) {
         return false;
     }
     return !quota_applies(m->quotas) || !command_stores_message(p) ||
-           !quota_refuses_message(
-               m->quotas, machine_publisher_of(m, p), QUOTA_DELAYED,
-               message_parts_size(&p->message),
-               old->id != 0 ? message_parts_size(&old->message) : 0, NULL);
+           !quota_refuses_message(m->quotas, machine_publisher_of(m, p),
+                                  QUOTA_DELAYED,
+                                  message_parts_size(&p->message), replaced,
+                                  NULL);
 }
 
 /* The outcome of a delayed PUBLISH. */
@@ -730,7 +733,9 @@ void machine_do_move(struct machine *m, const struct command_move *c,
                      struct machine_result *result)
 {
     struct delayed_view v;
-    if (is_there(m, c->id, &v, result)) {
+    if (payment_grace_is_requested(m, c)) {
+        payment_grace_grant(m, c->id);
+    } else if (is_there(m, c->id, &v, result)) {
         v.on_calendar = c->on_calendar && machine_level(m) >= CLOCK_LEVEL;
         v.due_ms = v.on_calendar ? time_of(m, c->due_ms) : c->due_ms;
         history_note_timer(

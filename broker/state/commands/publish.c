@@ -9,6 +9,7 @@
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/payment_grace.h"
 #include "broker/state/commands/step.h"
 #include "broker/state/ground/command_address.h"
 #include "broker/state/ground/groups/jobs.h"
@@ -222,12 +223,15 @@ static uint8_t publish_or_step(struct machine *m,
 {
     bool is_step = command_step_is_set(&p->step);
     struct step_plan plan = {0};
-    if (is_step && !step_begin(m, p, &plan, result)) {
-        return result->reason;
+    if (!is_step) {
+        return publish(m, p, whole, &plan, result);
     }
-    (void)publish(m, p, whole || is_step, &plan, result);
-    if (is_step) {
+    if (step_begin(m, p, &plan, result)) {
+        (void)publish(m, p, true, &plan, result);
         step_end(m, p, &plan, result);
+    }
+    if (plan.delayed != 0 && result->reason == REASON_QUOTA_EXCEEDED) {
+        payment_grace_grant(m, plan.delayed);
     }
     return result->reason;
 }

@@ -62,6 +62,7 @@ struct queue_view {
     bool served;             /* a client reads it */
     bool reserved;           /* it may use all of queue_disk_max */
     bool dormant, leftover;  /* see linger.h */
+    bool is_choked;          /* its dead letters leave no room for a head */
     bool bounded;            /* backlog_bytes_max applies */
 };
 
@@ -132,6 +133,29 @@ bool admission_group_refuses(const struct machine *m, const struct group *g)
     return g->policy.declared || is_served_queue(m, g);
 }
 
+bool admission_group_keeps_letters(const struct machine *m,
+                                   const struct group *g)
+{
+    return admission_group_refuses(m, g) ||
+           (g->policy.lasting && g->durable &&
+            g->policy.overflow == SHARE_REJECT && !group_is_leftover(g));
+}
+
+static bool is_full_at(const struct machine *m, const struct group *g,
+                       unsigned mark)
+{
+    return quota_disk_is_full(m->quotas, quota_of_group(m, g), mark, false);
+}
+
+/* Each job that such a queue takes into memory could add to its letters. */
+static bool is_full_of_letters(const struct machine *m, const struct group *g,
+                               unsigned mark)
+{
+    return has_shares(m) && is_full_at(m, g, mark) &&
+           admission_group_keeps_letters(m, g) &&
+           quota_disk_limits_letters(m->quotas, quota_of_group(m, g), mark);
+}
+
 /* It assumes that a message has a hot key, if the group has one. */
 static struct queue_view view_group(const struct machine *m,
                                     const struct group *g)
@@ -141,12 +165,15 @@ static struct queue_view view_group(const struct machine *m,
     struct head_size stored = {sides.span, sides.bytes};
     add_stored(&stored, g->lane);
     bool has_lane = g->lane != NULL || side_lane_count(g, true) > 0;
+    bool refuses = admission_group_refuses(m, g);
+    bool is_choked = !refuses && is_full_of_letters(m, g, MARK_FULL);
     return (struct queue_view){.quota = quota_of_group(m, g),
                                .head = backlog_group_head(m, g),
                                .stored = stored,
                                .has_lane = has_lane,
                                .served = group_is_consumed(g),
-                               .reserved = admission_group_refuses(m, g),
+                               .reserved = refuses,
+                               .is_choked = is_choked,
                                .dormant = group_is_dormant(g, m->at.stamp_ms),
                                .leftover = g->durable && group_is_leftover(g),
                                .bounded = !p->declared && p->max_bytes == 0};
@@ -154,7 +181,8 @@ static struct queue_view view_group(const struct machine *m,
 
 static bool needs_lane(const struct machine *m, const struct queue_view *q)
 {
-    return q->has_lane || !backlog_head_has_room(m, q->head, q->served);
+    return q->has_lane || q->is_choked ||
+           !backlog_head_has_room(m, q->head, q->served);
 }
 
 /* May a queue without workers grow? Beyond its mark only a small one does, so
@@ -192,14 +220,35 @@ static uint64_t builtin_max_bytes(const struct machine *m)
     return has_shares(m) ? UINT64_MAX : BACKLOG_BYTES_DEFAULT;
 }
 
-/* For a receiver that refuses no publisher. Only earlier levels use `mark`. */
-static bool is_past_share(const struct machine *m, const struct quotas *quotas,
-                          struct quota_backlog backlog, unsigned mark,
-                          bool notes)
+/* With `more` bytes, could every backlog on disk still grow by its size? Small
+ * backlogs together take at most half of what the large ones leave. A tenant's
+ * own limit keeps its meaning. */
+static bool is_small(const struct quotas *quotas, struct quota_backlog backlog,
+                     size_t more)
 {
-    return has_shares(m)
-               ? quota_disk_is_full(quotas, backlog, MARK_SHORT, notes)
-               : quota_disk_is_short(quotas, backlog, mark, notes);
+    uint64_t lanes = holdings_total(quotas->holdings, USE_LANES) + 1;
+    uint64_t size =
+        quota_disk_use_of(quotas, backlog) + more * quotas->page_percent / 100;
+    uint64_t room =
+        quota_left(quotas->max[QUOTA_BACKLOG], quota_disk_use(quotas));
+    struct quotas limits = *quotas;
+    limits.max[QUOTA_BACKLOG] = 0;
+    return quotas->share < 100 && size < room / lanes &&
+           !quota_disk_is_full(&limits, backlog, MARK_SHORT, false);
+}
+
+/* For a receiver that refuses no publisher, and a message of `size` bytes. Only
+ * earlier levels use `mark`. */
+static bool is_past_share(const struct machine *m, const struct quotas *quotas,
+                          struct quota_backlog backlog, size_t size,
+                          unsigned mark, bool notes)
+{
+    if (!has_shares(m)) {
+        return quota_disk_is_short(quotas, backlog, mark, notes);
+    }
+    return quota_disk_is_full(quotas, backlog, MARK_SHORT, false) &&
+           !is_small(quotas, backlog, size) &&
+           quota_disk_is_full(quotas, backlog, MARK_SHORT, notes);
 }
 
 static unsigned mark_of_unused(const struct queue_view *q)
@@ -230,7 +279,7 @@ static enum backlog_route route(const struct machine *m,
     }
     bool misses =
         !q->reserved && !accepted &&
-        is_past_share(m, m->quotas, q->quota, mark_of_unused(q), true);
+        is_past_share(m, m->quotas, q->quota, size, mark_of_unused(q), true);
     return misses ? BACKLOG_DROP : BACKLOG_TO_LANE;
 }
 
@@ -329,12 +378,6 @@ bool admission_may_store_incoming(const struct machine *m,
 
 /* ---- groups: the disk */
 
-static bool is_full_at(const struct machine *m, const struct group *g,
-                       unsigned mark)
-{
-    return quota_disk_is_full(m->quotas, quota_of_group(m, g), mark, false);
-}
-
 /* Would the group be full for a payment even if there were no dead letters? */
 static bool is_full_without_letters(const struct machine *m,
                                     const struct group *g)
@@ -377,8 +420,8 @@ bool admission_may_shelve(const struct machine *m, const struct group *g)
 {
     return admission_group_refuses(m, g)
                ? !quota_disk_is_at(m->quotas, MARK_FULL)
-               : !is_past_share(m, m->quotas, quota_of_group(m, g), MARK_LONG,
-                                false);
+               : !is_past_share(m, m->quotas, quota_of_group(m, g), 0,
+                                MARK_LONG, false);
 }
 
 static bool needs_reserved_lane(const struct machine *m, const struct group *g)
@@ -500,9 +543,11 @@ bool admission_has_room(const struct machine *m, const struct group *g,
 
 bool admission_is_nearly_full(const struct machine *m, const struct group *g)
 {
+    const unsigned mark = MARK_FULL - MARK_FULL / NEARLY_FULL_DIVISOR;
     uint64_t count = group_waiting(g);
-    if (count == 0) {
-        return false;
+    bool has_letters = is_full_of_letters(m, g, mark);
+    if (count == 0 || has_letters) {
+        return has_letters;
     }
     const struct share_policy *p = &g->policy;
     uint64_t bytes = group_waiting_bytes(g);
@@ -515,8 +560,7 @@ bool admission_is_nearly_full(const struct machine *m, const struct group *g)
     return (p->max_messages != 0 && count + more > p->max_messages) ||
            (p->max_bytes != 0 && bytes + more_bytes > p->max_bytes) ||
            route(m, &q, more_bytes, false) == BACKLOG_DROP ||
-           (needs_lane(m, &q) &&
-            is_full_at(m, g, MARK_FULL - MARK_FULL / NEARLY_FULL_DIVISOR));
+           (needs_lane(m, &q) && is_full_at(m, g, mark));
 }
 
 bool admission_nears_share(const struct machine *m, const struct group *g)
@@ -587,8 +631,9 @@ static struct quotas grown_quotas(const struct machine *m)
 static bool skips_at(const struct machine *m, const struct quotas *quotas,
                      const struct queue_view *q, unsigned mark)
 {
-    return !q->reserved && (is_past_share(m, quotas, q->quota, mark, false) ||
-                            gives_way(m, quotas, q, 0));
+    return !q->reserved &&
+           (is_past_share(m, quotas, q->quota, 0, mark, false) ||
+            gives_way(m, quotas, q, 0));
 }
 
 /* `soon` is the view that the receiver may have before an operator can act. */

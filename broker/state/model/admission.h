@@ -7,7 +7,8 @@
  * A backlog, with its dead letters, may use its share (quota/disk.h) of these
  * percentages of queue_disk_max:
  *
- *    85  a session, or a group that refuses nobody, skips new messages
+ *    85  a session, or a group that refuses nobody, skips new messages, unless
+ *        it is small
  *   100  a declared group, a lasting queue with a consumer, or a bridge refuses
  *        its publishers, and time-outs wait for their queues
  *   105  time-outs also wait for streams, dead_letter topics and fan-outs
@@ -103,6 +104,10 @@ enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
                                size_t size);
 /* Does the group refuse publishers at its share, rather than skip messages? */
 bool admission_group_refuses(const struct machine *m, const struct group *g);
+/* Are its dead letters never deleted for space? That holds for a group that
+ * refuses, and for one that will again when its consumer returns. */
+bool admission_group_keeps_letters(const struct machine *m,
+                                   const struct group *g);
 bool admission_nears_share(const struct machine *m, const struct group *g);
 /* Would the group soon refuse messages, or skip them if it could not? A queue
  * that is at its bound has a little room after each finished job. */

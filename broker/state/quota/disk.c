@@ -112,12 +112,21 @@ static void note(const struct quotas *q, const struct holder *tenant,
                         *q->now_ms);
 }
 
+/* Dead letters do not drain by themselves, so even a lone queue leaves room for
+ * receivers that come later. A tenant's own limit keeps its meaning. */
+static bool has_share(const struct quotas *q, struct quota_backlog b,
+                      const struct frame *f)
+{
+    return f->receivers > 1 || (b.has_letters && f->bound == QUOTA_BACKLOG &&
+                                group_letters(q->lanes, b.group) != NULL);
+}
+
 /* Narrows the frame to the backlog, unless the frame itself is full. */
 static bool fills(const struct quotas *q, struct quota_backlog b,
                   struct frame *f)
 {
     struct quota_gauge *g = &f->gauge;
-    if (g->use < g->bound && f->receivers > 1) {
+    if (g->use < g->bound && has_share(q, b, f)) {
         uint64_t own = bytes_of_backlog(q, b);
         *g = (struct quota_gauge){
             own, quota_percent(own + g->bound - g->use, q->share),

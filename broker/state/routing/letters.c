@@ -299,7 +299,7 @@ bool letters_may_be_trimmed(const struct machine *m, const struct lane *lane)
 {
     const struct group *g = groups_named(m->groups, buf_bytes(&lane->name));
     return machine_level(m) < DISK_SHARES_LEVEL || g == NULL ||
-           !admission_group_refuses(m, g);
+           !admission_group_keeps_letters(m, g);
 }
 
 static bool is_spared(const struct machine *m, const struct lane *lane)

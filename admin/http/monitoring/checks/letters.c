@@ -5,6 +5,7 @@
 #include "admin/http/monitoring/checks/owners.h"
 #include "base/units.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/backlog_outlook.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/sinks.h"
@@ -268,11 +269,21 @@ static bool has_place(struct letter_sample *s, struct machine *m,
            s->leftover_lists++ < ALARM_LEFTOVERS_MAX;
 }
 
+/* An undeclared queue becomes a leftover if its jobs keep waiting. */
+static bool is_at_risk(struct machine *m, const struct lane *lane)
+{
+    const struct group *g =
+        groups_named(machine_groups(m), buf_bytes(&lane->name));
+    return letters_may_be_trimmed(m, lane) ||
+           (g != NULL && !g->policy.declared && g->member_count == 0 &&
+            (group_unfinished(g) > 0 || groups_linger_end_ms(g) != 0));
+}
+
 void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
                                struct machine *m, const struct lane *lane)
 {
     struct bytes name = buf_bytes(&lane->name);
-    if (letters_may_be_trimmed(m, lane)) {
+    if (is_at_risk(m, lane)) {
         s->disk_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
     }
     check_limit(out, s, m, lane);
@@ -332,7 +343,8 @@ void letter_alarms_sample(struct findings *out, const struct letter_sample *s,
                          "backlogs and dead letters use %" PRIu64
                          " %% of max_queue_disk, and from %u %% on the oldest "
                          "dead letters are deleted to make room for new data, "
-                         "except in queues that refuse their publishers",
+                         "except in queues that are declared, or whose "
+                         "consumers return in time",
                          status.disk_bytes / percent, mark);
         finding_advise(f, "raise max_queue_disk, or correct the cause and then "
                           "replay them; list them with");

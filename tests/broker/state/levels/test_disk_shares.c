@@ -1,6 +1,7 @@
 /* One rule shares queue_disk_max among backlogs and their dead letters. */
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/commands/payment_grace.h"
 #include "tests/broker/state/levels/both_sides.h"
 
 #define RUNAWAY "shared_group/other/runaway"
@@ -145,7 +146,138 @@ Test(disk_shares, a_bound_that_a_leftover_helped_to_fill_recovers_by_itself)
     world_close();
 }
 
+Test(disk_shares, two_runaways_leave_room_to_a_small_receiver)
+{
+    start_default_group();
+    set_limit("queue_disk_max", "1000000");
+    set_limit("shared_group/other/second", "declared=true");
+    cr_assert_lt(fill("runaway", 2000), 2000);
+    cr_assert_lt(fill("second", 2000), 2000);
+    cr_assert_gt(disk_percent(), 90);
+    uint64_t count = 0;
+    for (; group_waiting(the_group()) < 5 && count < 100; count++) {
+        cr_assert(accepts("t/a"));
+    }
+    cr_assert_eq(group_unfinished(the_group()), count);
+    (void)fill("t/a", 100);
+    cr_assert_lt(group_waiting(the_group()), 20, "it is no longer small");
+    world_close();
+}
+
+/* ---- payments */
+
+static uint64_t schedule(const char *name, uint64_t delay_ms)
+{
+    return PUBLISH(f, .topic = "late", .payload = "x", .qos = 1,
+                   .delayed = true, .delay_ms = delay_ms, .name = name,
+                   .username = "user")
+        .id;
+}
+
+static struct command payment_of(const char *name, const char *topic)
+{
+    return (struct command){
+        .type = COMMAND_STEP,
+        .publish = {.expiry_s = NEVER,
+                    .message = {.topic = bytes_str(topic), .qos = 1},
+                    .step = {.digest = {1, 1},
+                             .owner = bytes_str("user"),
+                             .cancel = bytes_str(name)}}};
+}
+
+static uint8_t pay(const char *name, const char *topic)
+{
+    const struct command payment = payment_of(name, topic);
+    return fixture_apply(f, 1, &payment).reason;
+}
+
+static bool is_pending(uint64_t id)
+{
+    struct delayed_view v;
+    return delayed_get(machine_delayed(f->m[0]), id, &v);
+}
+
+static void start_full_queue(void)
+{
+    set_limit(RUNAWAY, "declared=true max_messages=1");
+    cr_assert_eq(fill("runaway", 2), 1);
+}
+
+TEST_BOTH_SIDES(disk_shares, a_refused_payment_holds_its_own_timeout,
+                DISK_SHARES_LEVEL)
+{
+    start_full_queue();
+    uint64_t order = schedule("order", 5000);
+    uint64_t other = schedule("other", 6000);
+    for (unsigned i = 0; i < 3 && is_pending(order); i++) {
+        cr_assert_eq(pay("order", "runaway"), REASON_QUOTA_EXCEEDED);
+        pass_seconds(59);
+        cr_assert_not(is_pending(other));
+    }
+    cr_assert_eq(is_pending(order), has_level);
+    pass_seconds(2);
+    cr_assert_not(is_pending(order), "the shop has given up");
+}
+
+Test(disk_shares, a_refused_payment_brings_no_timeout_forward)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start_full_queue();
+    uint64_t order = schedule("order", 100000);
+    cr_assert_eq(pay("order", "runaway"), REASON_QUOTA_EXCEEDED);
+    pass_seconds(99);
+    cr_assert(is_pending(order));
+    world_close();
+}
+
+Test(disk_shares, a_payment_that_a_node_refuses_holds_its_timeout_too)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    uint64_t order = schedule("order", 5000);
+    struct command payment = payment_of("order", "paid");
+    struct command move;
+    payment.publish.step.owner = bytes_str("stranger");
+    cr_assert_not(payment_grace_plan(f->m[0], &payment.publish, 0, &move));
+    payment.publish.step.owner = bytes_str("user");
+    cr_assert(
+        payment_grace_plan(f->m[0], &payment.publish, f->at.stamp_ms, &move));
+    cr_assert_not(fixture_apply(f, 1, &move).ignored);
+    pass_seconds(59);
+    cr_assert(is_pending(order));
+    pass_seconds(2);
+    cr_assert_not(is_pending(order));
+    world_close();
+}
+
 /* ---- dead letters */
+
+Test(disk_shares, a_queue_keeps_its_letters_when_its_worker_stops)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start("durable=true");
+    unsigned count = fill("t/a", 400);
+    cr_assert_leq(disk_percent(), 81);
+    leave(0);
+    pass_seconds(10);
+    cr_assert_not(accepts("t/a"));
+    cr_assert_gt(fill("runaway", 1000), 10);
+    pass_ms(2 * HOUR_MS);
+    cr_assert_eq(read_letters(GROUP), count);
+    (void)fill("t/a", 10);
+    cr_assert_eq(group_waiting(the_group()), 0, "its share is used up");
+    world_close();
+}
+
+Test(disk_shares, a_lone_queue_does_not_fill_the_bound_with_letters)
+{
+    open_at_level(DISK_SHARES_LEVEL);
+    start("durable=true");
+    set_limit(RUNAWAY, "");
+    (void)fill("t/a", 400);
+    cr_assert(disk_percent() > 75 && disk_percent() <= 81, "%u %%",
+              disk_percent());
+    world_close();
+}
 
 Test(disk_shares, dead_letters_refuse_no_payment)
 {
@@ -154,16 +286,8 @@ Test(disk_shares, dead_letters_refuse_no_payment)
     (void)fill("t/a", 400);
     set_limit("queue_disk_max", "100000");
     cr_assert_not(accepts("t/a"));
-    (void)PUBLISH(f, .topic = "late", .payload = "x", .qos = 1, .delayed = true,
-                  .delay_ms = 1000000, .name = "order", .username = "user");
-    const struct command payment = {
-        .type = COMMAND_STEP,
-        .publish = {.expiry_s = NEVER,
-                    .message = {.topic = bytes_str("t/a"), .qos = 1},
-                    .step = {.digest = {1, 1},
-                             .owner = bytes_str("user"),
-                             .cancel = bytes_str("order")}}};
-    cr_assert_eq(fixture_apply(f, 1, &payment).reason, REASON_SUCCESS);
+    schedule("order", 1000000);
+    cr_assert_eq(pay("order", "t/a"), REASON_SUCCESS);
     world_close();
 }
 
@@ -219,4 +343,32 @@ TEST_BOTH_SIDES(disk_shares, retained_messages_cannot_fill_the_disk,
         retained_get(machine_retained(f->m[0]), bytes_str("due")));
     set_limit("retained_bytes_max", "1000000");
     cr_assert(retains(1000), "an explicit limit");
+}
+
+static bool delays(const char *name)
+{
+    char payload[BYTES] = "";
+    memset(payload, '1', sizeof payload - 1);
+    return PUBLISH(f, .topic = "later", .payload = payload, .qos = 1,
+                   .delayed = true, .delay_ms = HOUR_MS, .name = name,
+                   .username = "user")
+               .reason == REASON_SUCCESS;
+}
+
+TEST_BOTH_SIDES(disk_shares, delayed_messages_cannot_fill_the_disk,
+                DISK_SHARES_LEVEL)
+{
+    set_limit("queue_disk_auto", "100000");
+    unsigned count = 0;
+    while (count < 200 && delays(NULL)) {
+        count++;
+    }
+    cr_assert_eq(count < 90, has_level);
+    cr_assert_gt(count, 60);
+    cr_assert(delays("order"), "time-outs have more room");
+    set_limit("queue_disk_auto", "50000");
+    cr_assert_eq(delays("another"), !has_level);
+    cr_assert(delays("order"), "a replacement");
+    set_limit("delayed_max", "1000");
+    cr_assert(delays(NULL), "an explicit limit");
 }
