@@ -78,11 +78,19 @@ bool moves_group_waits(const struct machine *m, const struct group *g)
     return is_held(m, g) || has_enough_jobs(m, g);
 }
 
+/* A replay fills the head too, so it keeps pace with the consumers. */
+static bool replay_waits(const struct machine *m, const struct lane *list)
+{
+    const struct group *g = groups_named(m->groups, buf_bytes(&list->name));
+    return m->moves.replays_wait || m->moves.deliveries_wait ||
+           (g != NULL && group_is_consumed(g) && has_enough_jobs(m, g));
+}
+
 bool moves_wait(const struct machine *m, const struct lane *lane)
 {
     if (lane->kind == LANE_NAMED) {
-        return (m->moves.replays_wait || m->moves.deliveries_wait) &&
-               lane->request_count > 0 && lane->requests[0].replay;
+        return lane->request_count > 0 && lane->requests[0].replay &&
+               replay_waits(m, lane);
     }
     if (lane->kind == LANE_SESSION) {
         const struct queue *q = &session_by_id(m, lane->owner)->durable->queue;

@@ -155,6 +155,20 @@ Test(moves, a_consumer_that_hangs_does_not_stop_an_idle_one)
     cr_assert_eq(group_waiting(the_group()), 0);
 }
 
+Test(moves, a_replay_keeps_pace_with_its_consumer)
+{
+    fill("declared=true prefetch=50");
+    start_failing_consumer();
+    set_limit("queue_head_max", "100");
+    limit(FULL);
+    consumers[0].answer = hold_all;
+    (void)request_letters(GROUP, true, 0);
+    settle();
+    cr_assert_eq(the_group()->entry_count, 8);
+    limit((struct moves){0});
+    cr_assert_eq(read_letters(GROUP), 0);
+}
+
 Test(moves, a_waiting_replay_loses_no_letter)
 {
     fill("declared=true");
