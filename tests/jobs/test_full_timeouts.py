@@ -128,5 +128,24 @@ class FullMemoryTest(FullDiskTest):
     options = ("memory_limit 67108864", "shared_group $queue/paid declared=true")
 
 
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class RefusedPaymentTest(FullCase):
+    node_count, options = FullMemoryTest.node_count, FullMemoryTest.options
+    fill_with_retained_messages = FullDiskTest.fill_with_retained_messages
+
+    def test_a_payment_that_lacks_memory_postpones_its_time_out(self):
+        def pay_late(number):
+            self.call(204, "POST", f"{NAMES}o{number}/move?owner=mqtt:", {"delayed_remaining": 30})
+            return self.pay(shop, f"o{number}", bytes(100000))
+
+        shop = self.connect()
+        for i in range(400):
+            step(shop, f"$delayed/1h;id=o{i}/close")
+        self.fill_with_retained_messages(shop)
+        refused = f"{NAMES}o{self.fill(pay_late, 400)}?owner=mqtt:"
+        self.assert_refused(step(shop, "paid", bytes(100000)), RETRY_LATER, "memory limit")
+        wait_until(lambda: self.get(refused)["delayed_remaining"] > 30, PATIENCE_S, "it waits")
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -8,6 +8,7 @@
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/quota/disk.h"
+#include "broker/state/quota/refusals.h"
 
 #include <assert.h>
 
@@ -484,13 +485,34 @@ static bool lacks_lane_for_timeout(const struct machine *m,
            (backlog_disks_are_full(m) || is_full_at(m, g, MARK_FULL));
 }
 
+/* Each further runaway would take its share of what is left, until nothing is.
+ * So the room that two of them leave is only for small backlogs. */
+static bool crowds_out_small(const struct machine *m, const struct group *g)
+{
+    const struct quotas *q = m->quotas;
+    const struct quota_backlog backlog = quota_of_group(m, g);
+    unsigned rest = 100 - q->share;
+    if (!has_shares(m) || !quota_disk_is_at(q, 100 - rest * rest / 100) ||
+        quota_disk_is_at(q, MARK_FULL) || backlog.holder == NULL ||
+        holdings_total(q->holdings, USE_RECEIVERS) <= 1 ||
+        !needs_reserved_lane(m, g) || is_small(q, backlog, 0)) {
+        return false;
+    }
+    uint64_t use = quota_disk_use_of(q, backlog);
+    quota_refusals_note(
+        q->refusals, holder_id_of(holder_tenant(backlog.holder)), QUOTA_BACKLOG,
+        (struct quota_gauge){use, use, QUOTA_OF_BACKLOG}, m->at.stamp_ms);
+    return true;
+}
+
 static bool blocks(const struct machine *m, const struct group *g,
                    enum message_class kind)
 {
     unsigned mark = classes[kind].mark;
     switch (kind) {
     case CLASS_ORDINARY:
-        return letter_topic_blocks_at(m, g, mark) || blocks_at(m, g, mark);
+        return letter_topic_blocks_at(m, g, mark) || blocks_at(m, g, mark) ||
+               crowds_out_small(m, g);
     case CLASS_PAYMENT:
         return letter_topic_blocks_at(m, g, mark) ||
                (is_full_at(m, g, mark) && is_full_without_letters(m, g) &&

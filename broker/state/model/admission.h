@@ -9,6 +9,7 @@
  *
  *    85  a session, or a group that refuses nobody, skips new messages, unless
  *        it is small
+ *    96  only small backlogs still get ordinary messages
  *   100  a declared group, a lasting queue with a consumer, or a bridge refuses
  *        its publishers, and time-outs wait for their queues
  *   105  time-outs also wait for streams, dead_letter topics and fan-outs

@@ -7,7 +7,7 @@
  * refused_letters.h for the exceptions.
  *
  * The group's policy bounds their age and bytes; the oldest go first. A queue
- * that refuses its publishers (model/admission.h) loses none for space, but an
+ * with admission_group_keeps_letters() loses none for space, but an
  * undeclared one gives up the old ones as it nears its share. The other lists
  * are trimmed while all lanes together exceed letters_trim_percent() of
  * queue_disk_max: those of leftover groups first, and then the largest. They

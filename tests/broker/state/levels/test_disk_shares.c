@@ -146,16 +146,19 @@ Test(disk_shares, a_bound_that_a_leftover_helped_to_fill_recovers_by_itself)
     world_close();
 }
 
-Test(disk_shares, two_runaways_leave_room_to_a_small_receiver)
+Test(disk_shares, runaways_leave_room_to_a_small_receiver)
 {
     start_default_group();
     set_limit("queue_disk_max", "1000000");
-    set_limit("shared_group/other/second", "declared=true");
-    cr_assert_lt(fill("runaway", 2000), 2000);
-    cr_assert_lt(fill("second", 2000), 2000);
+    const char *const runaways[] = {RUNAWAY, RUNAWAY "2", RUNAWAY "3",
+                                    RUNAWAY "4"};
+    for (size_t i = 0; i < sizeof runaways / sizeof *runaways; i++) {
+        set_limit(runaways[i], "declared=true");
+        cr_assert_lt(fill(strrchr(runaways[i], '/') + 1, 2000), 2000);
+    }
     cr_assert_gt(disk_percent(), 90);
     uint64_t count = 0;
-    for (; group_waiting(the_group()) < 5 && count < 100; count++) {
+    for (; group_waiting(the_group()) < 3 && count < 100; count++) {
         cr_assert(accepts("t/a"));
     }
     cr_assert_eq(group_unfinished(the_group()), count);
