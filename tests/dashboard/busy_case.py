@@ -25,8 +25,9 @@ window.fetch = async (url, options) => {
   return await answer(url, options, () => next(url, options)) ?? next(url, options);
 };
 """
+# The search for a job is the one form that only reads.
 REFUSE_WRITES = """
-window.answer = (url, {method}) => method === "GET" ? undefined :
+window.answer = (url, {method}) => method === "GET" && !url.includes("/job?") ? undefined :
   Response.json({code: "TEST", message: "refused by the test"}, {status: 503});
 """
 BUTTONS = """

@@ -209,6 +209,7 @@ class ActionsTest(BusyCase):
         self.enter("Subscription", "$queue/units ")
         self.enter("Max messages", "10k")
         self.enter("Ack time-out", "1 fortnight")
+        self.browser.run("arguments[0].scrollIntoView()", self.wait("dialog summary"))
         self.click("dialog summary")
         self.enter("Max size", "20GB")
         self.enter("Rate period", "2d")

@@ -34,6 +34,7 @@ export const findJobButton = (subscription) => button(t("lookup.title"), () => {
   };
   dialog({
     title: t("lookup.title"),
+    subject: subscription,
     body: [field(t("lookup.id"), id), answer],
     action: t("lookup.find"),
     submit: () => attempt(find).then(() => false),  // it stays open
