@@ -214,6 +214,7 @@ static void limit_moves(struct replica *r)
         .head_bytes =
             max_u64(letters / ROUND_BUDGET_DIVISOR, DISK_BUDGET_TRICKLE),
         .failures_wait = letters <= promised,
+        .asides_wait = letters <= promised / LETTER_GROWTH,
         .replays_wait = disk_budget_spare(budget, DISK_REPLAY) == 0,
         .deliveries_wait =
             awaits_checkpoint || disk_budget_spare(budget, DISK_DELIVERY) == 0};

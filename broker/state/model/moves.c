@@ -22,7 +22,7 @@ uint64_t moves_round_bytes(const struct machine *m)
 
 uint64_t moves_aside_bytes(const struct machine *m)
 {
-    if (m->moves.failures_wait) {
+    if (m->moves.asides_wait) {
         return 0;
     }
     return m->moves.round_bytes != 0 ? m->moves.round_bytes : UINT64_MAX;
@@ -35,8 +35,8 @@ static bool only_buries(const struct group *g)
 }
 
 /* A message in memory is a further copy while another receiver shares it, and
- * may be copied once more, as a dead letter. So receivers hold less once no job
- * can leave their heads, but a few blocked jobs hold up no others. */
+ * may be copied once more, as a dead letter. So receivers hold less once only
+ * that room is left, but a few blocked jobs hold up no others. */
 static bool is_enough(const struct machine *m, uint64_t count, uint64_t bytes)
 {
     return m->moves.failures_wait && count >= HEAD_JOBS_MIN &&
@@ -56,12 +56,14 @@ static bool has_idle_member(const struct group *g)
     return false;
 }
 
-/* Jobs in flight count too, unless their consumer would stop an idle one. */
+/* Jobs in flight count too, unless their consumer would stop an idle one. Those
+ * that wait for a retry count only once they cannot move to a side lane. */
 static bool has_enough_jobs(const struct machine *m, const struct group *g)
 {
-    return is_enough(m, group_head_count(g), g->waiting_bytes) ||
-           (is_enough(m, g->entry_count,
-                      g->waiting_bytes + g->assigned_bytes) &&
+    uint64_t retries = m->moves.asides_wait ? 0 : g->deferred.count;
+    uint64_t bytes = g->waiting_bytes - (retries > 0 ? g->deferred_bytes : 0);
+    return is_enough(m, group_head_count(g) - retries, bytes) ||
+           (is_enough(m, g->entry_count - retries, bytes + g->assigned_bytes) &&
             !has_idle_member(g));
 }
 

@@ -18,7 +18,7 @@ struct machine;
 struct moves {
     uint64_t round_bytes; /* one record may exceed it; 0: no limit */
     uint64_t head_bytes;  /* of one receiver, while `failures_wait` */
-    bool replays_wait, deliveries_wait;
+    bool asides_wait, replays_wait, deliveries_wait;
     /* Only the room for the dead letters of the jobs in memory is left. */
     bool failures_wait;
 };

@@ -122,7 +122,8 @@ Test(moves, retries_take_little_space_while_failures_wait)
 {
     fill("declared=true on_reject=retry retry_min_s=600");
     set_limit("queue_head_max", "100");
-    limit(FULL);
+    limit((struct moves){
+        .round_bytes = 1, .failures_wait = true, .asides_wait = true});
     start_failing_consumer();
     cr_assert_leq(consumers[0].received, 20);
     cr_assert_null(the_group()->sides);
