@@ -29,6 +29,13 @@ public final class Sets {
     var ends = new LinkedBlockingQueue<JobSet>();
     var runs = new ConcurrentLinkedQueue<Integer>();
     try (AvocetClient client = AvocetClient.connect(args[0])) {
+      if (args.length > 2) {
+        show("read:", fails(RefusedException.class, () -> client.jobSet("one", then.topic())));
+        var keyed = List.of(Message.of(topic, 1).withDedupId("a"));
+        show("open:",
+            fails(RefusedException.class, () -> client.enqueueSet("one", keyed, then, HOUR)));
+        return;
+      }
       client.work(WorkOptions.of(then.topic()), job -> ends.add(JobSet.of(job)));
       var broken = new ArrayList<>(items);
       broken.set(3, null);

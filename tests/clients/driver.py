@@ -187,6 +187,8 @@ def step(job, name, argument=None):
             return (job.akeep_result if ASYNC else job.keep_result)(argument)
         case "keep_unencodable":
             return step(job, "keep_result", {1})
+        case "keep_nan":
+            return step(job, "keep_result", {"mean": float("nan")})
         case "keep_large":
             return step(job, "keep_result", "x" * argument)
         case "expiring":

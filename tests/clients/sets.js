@@ -3,13 +3,20 @@ const {EventEmitter, once} = require("node:events");
 const {connect, jobSetOf, NoGroupError, PermanentError, RefusedError} =
   require("../../clients/node");
 
-const [url, topic] = process.argv.slice(2);
+const [url, topic, isOld] = process.argv.slice(2);
 const options = {then: {topic: `done/${topic}`}, deadline: "1h"};
 const itemsOf = (count) => Array.from({length: count}, (_, data) => ({topic, data}));
 const fails = (call, kind) => call.then(() => "none", (e) => e instanceof kind ? "error" : e);
 
 async function main() {
   const client = await connect(url, {onError: (error) => console.error(error.message)});
+  if (isOld) {
+    console.log("read:", await fails(client.jobSet("one", `done/${topic}`), RefusedError));
+    const opened = client.enqueueSet("one", [{topic, dedupId: "a"}], options);
+    console.log("open:", await fails(opened, RefusedError));
+    await client.close();
+    return;
+  }
   const ends = new EventEmitter();
   await client.work(`done/${topic}`, (job) => ends.emit("end", jobSetOf(job)));
   const show = ([set]) =>

@@ -5,19 +5,23 @@ import sys
 
 from avocet_client import AsyncClient, Client, JobSet, NoGroupError, PermanentError, RefusedError
 
-url, topic = sys.argv[1:]
+url, topic, *is_old = sys.argv[1:]
 done = "done/" + topic
 options = {"then": {"topic": done}, "deadline": "1h"}
 items = [{"topic": topic, "data": number} for number in range(3000)]
 ends, runs = queue.SimpleQueue(), []
 
 
-def fails(kind, *arguments, **more):
+def raises(kind, call):
     try:
-        client.enqueue_set(*arguments, **options | more)
+        call()
     except kind:
         return "error"
     return "none"
+
+
+def fails(kind, *arguments, **more):
+    return raises(kind, lambda: client.enqueue_set(*arguments, **options | more))
 
 
 def handle(job):
@@ -37,6 +41,10 @@ async def repeat():
 
 
 with Client(url) as client:
+    if is_old:
+        print("read:", raises(RefusedError, lambda: client.job_set("one", done)))
+        print("open:", fails(RefusedError, "one", [{"topic": topic, "dedup_id": "a"}]))
+        sys.exit()
     client.work(done, lambda job: ends.put(JobSet.of(job)))
     print("bad item:", fails(ValueError, "one", [*items[:3], {"topic": "#"}, *items[4:]]))
     progress = client.job_set("one", done)

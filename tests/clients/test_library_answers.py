@@ -160,6 +160,11 @@ class PythonTest(Answers, LibraryCase):
 class AsyncioTest(Answers, LibraryCase):
     library = ASYNCIO
 
+    def test_a_result_with_nan_is_made_once(self):
+        self.client.call("work", self.topic, backoff="1ms")
+        self.assert_error(self.ask([["keep_nan"]]), "JobFailedError", "Out of range float")
+        self.assertEqual(self.client.seen(attempt=2), [])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -1,14 +1,17 @@
 """Job sets through each library.
 
-A program gets a URL and a topic. It runs some sets, and prints one line for each result.
+A program gets a URL and a topic. It runs some sets, and prints one line for each result. With the
+further argument "old", it only tries each call once.
 """
 import re
 import subprocess
 import unittest
 
 import system_modules  # noqa: F401
+import harness
+import mqtt
 from ctl import ctl
-from testlib import libraries
+from testlib import libraries, releases
 from testlib.library_case import PATIENCE_S, LibraryCase
 
 EXPECTED = """\
@@ -45,6 +48,26 @@ class Sets:
             finally:
                 run.kill()
         self.assertEqual(run.returncode, 0)
+
+    def test_a_node_without_job_sets_refuses_each_call(self):
+        cluster = harness.Cluster(1)
+        node, = cluster.nodes
+        node.program = releases.released_daemon("0.9.0")
+        if not node.program:
+            self.skipTest("0.9.0 is not in the git history")
+        self.enterContext(cluster)
+        consumer = mqtt.Client(node.mqtt, timeout=PATIENCE_S)
+        self.addCleanup(consumer.close)
+        consumer.subscribe("$queue/#", 1)
+        with libraries.start(libraries.ROOT / "tests/clients" / self.program,
+                             *libraries.urls(node), self.topic, "old") as run:
+            try:
+                self.assertEqual(run.communicate(timeout=PATIENCE_S)[0],
+                                 "read: error\nopen: error\n")
+            finally:
+                run.kill()
+        self.assertIsNone(consumer.message(0.2))
+        self.assertEqual(node.api("/api/v5/mqtt/delayed")[1]["count"], 0)
 
 
 class GuideTest(LibraryCase):

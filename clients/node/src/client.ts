@@ -11,8 +11,8 @@ import { Publisher } from './publisher';
 import { isInOnError, reporter } from './reporter';
 import { Results, type StoredResult } from './results';
 import {
-  addToSet, checkFirstItem, endOfSet, type JobSet, readSet, type SetItem, type SetOptions,
-  type SetOutcome, sizeOfSet,
+  addToSet, checkFirstItem, endOfSet, type JobSet, markOpening, readSet, type SetItem,
+  type SetOptions, type SetOutcome, sizeOfSet,
 } from './sets';
 import { tlsOptions } from './trust';
 import {
@@ -296,7 +296,7 @@ export class Client {
     const { topic, data, properties } = options.then;
     const { message } =
       this.#scheduleCall(name, topic, data, { delay: options.deadline, properties });
-    message.properties['job-set-size'] = String(size);
+    markOpening(message, size);
     const prepare = ({ topic, data, ...rest }: SetItem) => this.#enqueueCall(topic, data, rest);
     checkFirstItem(items, prepare);
     if (scheduleStateOf(await this.#publisher.send(message)) === 'pending' &&

@@ -8,6 +8,8 @@ import type { Publisher } from './publisher';
 import { checkName, checkTopic, type Duration, integer, type Properties } from './values';
 
 const SIZE_MAX = 1_000_000;
+// A node without job sets would publish their requests as plain messages. With this, it refuses.
+const GUARD = { 'job-required': 'true' };
 
 /** The arguments of enqueue(), except `delay`. In a set, `dedupId` only labels the job. */
 export type SetItem<T = unknown> = Omit<EnqueueItem<T>, 'delay'>;
@@ -64,7 +66,9 @@ export async function readSet(
   publisher: Publisher, name: string, topic: string,
 ): Promise<JobSet | undefined> {
   const { properties } = await publisher.send({
-    topic: checkTopic(topic), payload: Buffer.alloc(0), properties: { 'job-set': checkName(name) },
+    topic: checkTopic(topic),
+    payload: Buffer.alloc(0),
+    properties: { 'job-set': checkName(name), ...GUARD },
   });
   return properties['set-state'] ? parse(name, properties) : undefined;
 }
@@ -80,6 +84,11 @@ export function sizeOfSet(items: object, size?: number): number {
     throw new RangeError(`size is ${size}, but there are ${actual} items`);
   }
   return integer('the size of a set', size ?? actual ?? 0, 0, SIZE_MAX);
+}
+
+/** @internal Makes the request for a time-out open a set. */
+export function markOpening(message: Message, size: number): void {
+  Object.assign(message.properties, { 'job-set-size': String(size) }, GUARD);
 }
 
 type Prepare = (item: SetItem) => Call<unknown>;

@@ -14,6 +14,8 @@ from .errors import AvocetError, RefusedError
 SIZE_MAX = 1_000_000
 NOT_OPEN = 0x83
 COUNTS = ("size", "added", "done", "failed", "cancelled", "unfinished")
+# A node without job sets would publish their requests as plain messages. With this, it refuses.
+GUARD = {"job-required": "true"}
 
 SetState = Literal["running", "finished", "cancelled", "deadline"]
 SetOutcome = Literal["pending", "finished", "cancelled", "deadline"]
@@ -59,7 +61,8 @@ def _parse(name: str, properties: Mapping[str, str]) -> JobSet:
 
 def job_set(core: Core, /, name: str, topic: str) -> Call[JobSet | None]:
     """The counts of a set, also after its end; None if unknown. `topic` is the follow-up's."""
-    return Call(Message(check_topic(topic), b"", {"job-set": check_name(name)}), lambda answer: (
+    message = Message(check_topic(topic), b"", {"job-set": check_name(name), **GUARD})
+    return Call(message, lambda answer: (
         _parse(name, answer.properties) if "set-state" in answer.properties else None))
 
 
@@ -82,7 +85,7 @@ class Producer:
             raise TypeError("then must be a dict with topic, and optionally data and properties")
         self._core, self._name, self._size = core, name, _size_of(items, size)
         self._opening = core.try_schedule(name, delay=deadline, **then)
-        self._opening.message.properties["job-set-size"] = str(self._size)
+        self._opening.message.properties.update({"job-set-size": str(self._size), **GUARD})
         self._reading = job_set(core, name, then["topic"])
         self._count = 0
         self._has_ended = False

@@ -12,6 +12,8 @@ import java.util.function.Supplier;
 /** One call of enqueueSet(). Its requests are those of schedule() and enqueue(), with more. */
 final class SetProducer {
   private static final int SIZE_MAX = 1_000_000;
+  // A node without job sets would publish their requests as plain messages. With this, it refuses.
+  private static final String REQUIRED = "job-required";
 
   private final String name;
   private final int size;
@@ -26,7 +28,8 @@ final class SetProducer {
   }
 
   static Call<Optional<JobSet>> read(String name, String topic) {
-    var packet = new Packet(Checks.topic(topic), new byte[0], Map.of("job-set", Checks.name(name)));
+    var packet = new Packet(Checks.topic(topic), new byte[0],
+        Map.of(REQUIRED, "true", "job-set", Checks.name(name)));
     return new Call<>(packet, answer -> Optional.of(answer.properties())
         .filter(properties -> properties.containsKey("set-state"))
         .map(properties -> JobSet.parse(name, properties)));
@@ -37,7 +40,8 @@ final class SetProducer {
       Publisher publisher, Iterable<Message> messages, Message then, Duration deadline) {
     Objects.requireNonNull(messages, "messages");
     Call<ScheduleState> opening = Call.trySchedule(name, then, Schedule.after(deadline), codec);
-    opening.packet().properties().put("job-set-size", Integer.toString(size));
+    opening.packet().properties().putAll(
+        Map.of(REQUIRED, "true", "job-set-size", Integer.toString(size)));
     if (messages instanceof Collection<Message> all && !all.isEmpty()) {
       all.iterator().next().toPacket("", codec); // a mistake that all share opens no set
     }
@@ -60,7 +64,7 @@ final class SetProducer {
     Checks.require(count < size, "there are more messages than the size of the set");
     Packet packet = message.toPacket("", codec);
     packet.properties().putAll(Map.of(
-        "job-required", "true", "job-set", name, "job-set-index", Integer.toString(count++)));
+        REQUIRED, "true", "job-set", name, "job-set-index", Integer.toString(count++)));
     return new Call<>(packet, answer -> {
       answer.state().ifPresent(state -> hasEnded = true);
       return answer.outcome();
