@@ -269,6 +269,47 @@ class SetTest(SetCase):
         self.assert_follow_up("cancelled", 3, added=2, cancelled=3, of_api=True)
         self.wait_for(depth=0)
 
+    def test_http_reads_the_counts_after_the_end(self):
+        self.declare()
+        self.fill(2)
+        worker = self.worker()
+        worker.message()
+        self.reject(worker, worker.message(ack=False))
+        self.assert_follow_up("finished", 2, done=1, failed=1)
+        path = f"/mqtt/delayed/names/{self.name}"
+        ended = self.call(404, "GET", path + "?owner=mqtt:").body
+        self.assertEqual((ended["timeout_state"], ended.get("job_set")), ("fired", {
+            "state": "finished", "size": 2, "added": 2, "done": 1, "failed": 1, "cancelled": 0,
+            "unfinished": 0}))
+        self.assertNotIn("job_set", self.call(404, "GET", path).body)
+
+    def test_a_repeat_after_the_end_needs_no_once(self):
+        self.open(0)
+        self.assert_follow_up("finished", 0)
+        again = f"$delayed/1h;id={self.name}%s/{self.done}"
+        self.assertEqual(annotations(step(self.producer, again % "", "then", job_set_size=0)),
+                         {"duplicate": "true", "schedule-state": "fired"})
+        step(self.producer, again % ";once=false", "then", job_set_size=0)
+        self.assert_follow_up("finished", 0)
+
+    def test_a_repeat_over_http_after_the_end_needs_no_once(self):
+        self.declare()
+        self.finisher = self.connect()
+        self.finisher.subscribe("$queue/" + self.done, 1)
+        path = "/mqtt/delayed/names/" + self.name
+        opening = {"topic": self.done, "payload": "then", "delay_s": 600, "job_set_size": 1}
+        job = {"topic": self.topic, "payload": "x", "job_set": self.name, "job_set_index": 0}
+        worker = self.worker()
+        for reuse in {}, {"once": False}:
+            self.call(200, "PUT", path, opening | reuse)
+            self.call(200, "POST", "/publish", job)
+            worker.message()
+            self.assert_follow_up("finished", 1, done=1, of_api=True)
+            for repeat in (self.call(200, "PUT", path, opening),
+                           self.call(200, "POST", "/publish", opening | {"name": self.name})):
+                self.assertEqual(repeat.body.get("schedule_state"), "fired")
+            self.call(409, "POST", "/publish", job)
+
 
 class IdleQueueTest(SetCase):
     options = ()

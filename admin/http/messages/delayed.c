@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
 #include "broker/state/commands/sets.h"
+#include "broker/state/timeouts/set_ends.h"
 #include "broker/state/timeouts/settler.h"
 #include "broker/state/timeouts/timeout_names.h"
 
@@ -173,6 +174,8 @@ struct delayed_job {
     struct bytes username, name; /* delayed_named_job() */
     bool by_owner;
     enum timeout_state state;
+    bool was_set;
+    struct job_set_counts counts; /* with was_set */
     delayed_named_fn *then;
     uint64_t ticket; /* see replica_can_read_name() */
     bool is_read;
@@ -332,6 +335,9 @@ static void named_run(void *owner, struct job *j)
     } else {
         d->state =
             timeout_name_end(replica_machine(owner), &name, d->now_ms).state;
+        d->was_set =
+            (d->state == TIMEOUT_FIRED || d->state == TIMEOUT_CANCELLED) &&
+            set_ends_get(replica_machine(owner), &name, d->now_ms, &d->counts);
     }
 }
 
@@ -349,7 +355,9 @@ static void named_done(struct request *q, struct job *j)
             set(o, "payload_encoding", json_string("base64"));
         }
     }
-    d->then(q, o, d->state);
+    json_t *counts = d->was_set ? counts_json(&d->counts) : NULL;
+    d->then(q, o, (struct delayed_end){d->state, counts});
+    json_decref(counts);
 }
 
 struct job *delayed_named_job(struct bytes username, struct bytes name,

@@ -62,12 +62,16 @@ bool delayed_parse_move(struct request *q, struct command_move *out);
  * `previous_ms` is a date, or 0 if it is unknown. */
 void delayed_reply_moved(struct request *q, const struct command_move *move,
                          uint64_t previous_ms);
+struct delayed_end {
+    enum timeout_state state;
+    json_t *job_set; /* borrowed; the final counts, or NULL */
+};
 /* Creates a job that reads the message with this name, including a payload of
  * up to 1 MiB, and passes its JSON row to `then`, or NULL and how the name has
  * ended. The strings must outlive the request. `by_owner`: an administrator has
  * named the owner. */
 typedef void delayed_named_fn(struct request *q, json_t *row,
-                              enum timeout_state state);
+                              struct delayed_end end);
 struct job *delayed_named_job(struct bytes username, struct bytes name,
                               bool by_owner, delayed_named_fn *then);
 /* Runs such a job, without making the cluster thread wait for the disk. */

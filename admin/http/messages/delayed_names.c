@@ -117,8 +117,9 @@ static struct target *find_target(struct request *q)
     return t;
 }
 
-static void not_found(struct request *q, enum timeout_state state)
+static void not_found(struct request *q, struct delayed_end end)
 {
+    const enum timeout_state state = end.state;
     char *text =
         mem_printf("no delayed message is named \"%s\"; its state is %s%s",
                    PARAMETER_TEXT(q, 0), timeout_state_name(state),
@@ -127,6 +128,9 @@ static void not_found(struct request *q, enum timeout_state state)
                        : "");
     json_t *answer = json_error("NOT_FOUND", text);
     api_step_put_state(answer, state);
+    if (end.job_set != NULL) {
+        json_object_set(answer, "job_set", end.job_set);
+    }
     if (q->method == HTTP_GET && state == TIMEOUT_UNKNOWN &&
         q->role == ROLE_ADMINISTRATOR && q->scope == NULL) {
         delayed_reply_unknown(q, request_parameter(q, 0), answer);
@@ -136,7 +140,7 @@ static void not_found(struct request *q, enum timeout_state state)
     mem_free(text);
 }
 
-static void reply_row(struct request *q, json_t *row, enum timeout_state state)
+static void reply_row(struct request *q, json_t *row, struct delayed_end end)
 {
     if (row == NULL) { /* it was due at once */
         row = json_pack("{s:b}", "published", true);
@@ -175,7 +179,8 @@ static void cancelled(struct request *q, struct job *j)
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
     } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
-        not_found(q, (enum timeout_state)s->timeout_state);
+        not_found(q, (struct delayed_end){
+                         .state = (enum timeout_state)s->timeout_state});
     } else if (s->reason != REASON_SUCCESS) {
         request_refuse(q, s->reason, "cannot cancel: %s; retry",
                        reason_text(s->reason));
@@ -369,14 +374,14 @@ static bool is_visible(const struct request *q, const json_t *row)
     return is_member;
 }
 
-static void looked_up(struct request *q, json_t *row, enum timeout_state state)
+static void looked_up(struct request *q, json_t *row, struct delayed_end end)
 {
     if (!is_visible(q, row)) {
-        not_found(q, TIMEOUT_UNKNOWN);
+        not_found(q, (struct delayed_end){.state = TIMEOUT_UNKNOWN});
     } else if (row == NULL) {
-        not_found(q, state);
+        not_found(q, end);
     } else if (q->method == HTTP_GET) {
-        reply_row(q, json_incref(row), state);
+        reply_row(q, json_incref(row), end);
     } else if (q->method == HTTP_PUT) {
         put(q);
     } else {

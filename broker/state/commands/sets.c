@@ -107,7 +107,7 @@ bool sets_begin_step(struct machine *m, const struct command_publish *p,
     if (!timeout_name_find(m, &name, &v)) {
         struct job_set_counts counts;
         if (request->action == JOB_SET_READ &&
-            set_ends_get(m, &name, &counts)) {
+            set_ends_get(m, &name, m->at.stamp_ms, &counts)) {
             return answer_counts(m, counts, result);
         }
         result->timeout_state = (uint8_t)timeout_name_missed(m, &name, true);

@@ -1,7 +1,6 @@
 #include "broker/state/timeouts/set_ends.h"
 
 #include "base/saturating.h"
-#include "broker/state/model/machine_internal.h"
 
 /* Each of an end's two numbers stores three counts. */
 #define COUNT_BITS 20U
@@ -44,11 +43,11 @@ void set_ends_put(struct machine *m, const struct timeout_name *name,
 }
 
 bool set_ends_get(const struct machine *m, const struct timeout_name *name,
-                  struct job_set_counts *out)
+                  uint64_t now_ms, struct job_set_counts *out)
 {
     struct buf text = {0};
     const struct timeout_name entry = entry_name(*name, &text);
-    const struct name_end end = timeout_name_end(m, &entry, m->at.stamp_ms);
+    const struct name_end end = timeout_name_end(m, &entry, now_ms);
     buf_close(&text);
     uint32_t state = unpack(end.schedule, 0);
     if (end.state != TIMEOUT_FIRED || state > JOB_SET_DEADLINE) {

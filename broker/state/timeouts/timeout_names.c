@@ -494,6 +494,14 @@ static bool restarts_cron(const struct machine *m,
            (end == TIMEOUT_CANCELLED || (end == TIMEOUT_FIRED && is_endless));
 }
 
+/* A set's jobs have no keys, so only its name keeps a repeat from doubling
+ * them. Without `once`, refuses_settled says that no reuse was asked for. */
+static bool is_once(const struct command_publish *p)
+{
+    return p->naming.once ||
+           (p->step.set.action == JOB_SET_OPEN && p->naming.refuses_settled);
+}
+
 bool timeout_schedule_is_duplicate(const struct machine *m,
                                    const struct command_publish *p,
                                    const struct delayed_view *pending,
@@ -509,14 +517,14 @@ bool timeout_schedule_is_duplicate(const struct machine *m,
         return fingerprint != 0 && fingerprint == pending->schedule &&
                fingerprint != fingerprint_at(&pending->message, date_ms);
     }
-    if (fingerprint == 0 && !p->naming.once) {
+    if (fingerprint == 0 && !is_once(p)) {
         return false;
     }
     const struct timeout_name n = timeout_name_of(p);
     const struct name_end end = timeout_name_end(m, &n, now_ms);
     return end.state != TIMEOUT_UNKNOWN && end.state != TIMEOUT_NONE &&
            !restarts_cron(m, p, end.state) &&
-           (p->naming.once || name_end_has_schedule(end, fingerprint));
+           (is_once(p) || name_end_has_schedule(end, fingerprint));
 }
 
 struct ended_usage timeout_names_usage(const struct machine *m, uint64_t now_ms)
