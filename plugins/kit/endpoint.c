@@ -112,7 +112,7 @@ bool endpoint_is_answered_early(void *curl)
     return sent < length && has_whole_http2_response(curl);
 }
 
-int endpoint_result(void *curl, int code)
+CURLcode endpoint_result(void *curl, CURLcode code)
 {
     bool upload_ended = code == CURLE_HTTP2_STREAM ||
                         code == CURLE_SEND_ERROR ||

@@ -5,6 +5,7 @@
 
 #include "plugins/api/avocet_plugin.h"
 
+#include <curl/curl.h>
 #include <stdbool.h>
 
 /* The strings must outlive every handle that they are applied to. */
@@ -38,8 +39,8 @@ void endpoint_apply(const struct endpoint_options *o, void *curl);
  * True if an upload has such a response. endpoint_apply() sets a progress
  * callback that ends the transfer then; one that replaces it must do so too. */
 bool endpoint_is_answered_early(void *curl);
-/* Returns the CURLcode of a finished transfer, or CURLE_OK after such a
- * response. */
-int endpoint_result(void *curl, int code);
+/* Returns the `code` of a finished transfer, or CURLE_OK after such a response.
+ */
+CURLcode endpoint_result(void *curl, CURLcode code);
 
 #endif
