@@ -4,7 +4,7 @@
 find_library(CRITERION_LIBRARY criterion REQUIRED)
 # Version 3 has another API.
 pkg_check_modules(JWT REQUIRED IMPORTED_TARGET libjwt<3)
-find_program(PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
+set(PYTHON3 ${CMAKE_CURRENT_SOURCE_DIR}/venv.sh python3)
 
 # There are hundreds of test programs, and lld links them several times faster.
 include(CheckLinkerFlag)
@@ -213,7 +213,7 @@ function(process_tests folder out)
   list(TRANSFORM files REPLACE ".*/test_(.*)\\.py$" "\\1")
   set(${out} ${files} PARENT_SCOPE)
 endfunction()
-if(TARGET avocetd AND PYTHON3)
+if(TARGET avocetd)
   # The longest file runs in parts.
   foreach(part 1 2 3)
     add_test(NAME system_faults_${part}
@@ -577,7 +577,7 @@ if(mqttload_sources)
   add_executable(keyload bench/keyload.c)
   target_link_libraries(keyload PRIVATE flags OpenSSL::SSL)
 
-  if(TARGET avocetd AND PYTHON3 AND NOT SANITIZE)
+  if(TARGET avocetd AND NOT SANITIZE)
     # The bystander's limit allows for a busy machine.
     add_test(NAME bench_tenfold
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/bench/tenfold.py --wait-ms 500)
@@ -590,7 +590,7 @@ if(mqttload_sources)
   # What a message costs, in instructions. Other load makes the batches smaller
   # and the count higher.
   find_program(VALGRIND valgrind)
-  if(VALGRIND AND TARGET avocetd AND PYTHON3 AND NOT SANITIZE)
+  if(VALGRIND AND TARGET avocetd AND NOT SANITIZE)
     add_test(NAME bench_instructions
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/bench/instructions.py
         --check)

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Reads the logs that tests/run.sh leaves in build/test-logs/TIER.
 
     report.py summary TIER_DIRECTORY...   prints the result; the exit status is 1 after a failure

@@ -252,7 +252,7 @@ static_checks() {
     [ "$tier" = second ] || local -x ANALYZER_MODE=deep
     step "linter of the Node.js library" npm --prefix clients/node run --silent lint || true
     if step "site of the manual" deploy/site/build.sh && [ "$tier" = deep ]; then
-        step "site of the manual in a browser" /usr/bin/python3 tests/dashboard/test_site.py || true
+        step "site of the manual in a browser" python3 tests/dashboard/test_site.py || true
     fi
     step "line coverage of the codec" tests/coverage.sh codec || true
     # A release has passed the deep tier, which checks every file.
@@ -328,7 +328,7 @@ portable_archives() {
     step "build: portable archives" deploy/archive.sh x86_64 arm64 || return 0
     step "systems for the archives" tests/archive/prepare.sh || return 0
     for file in tests/archive/test_*.py; do
-        step "$file" /usr/bin/python3 "$file" || true
+        step "$file" python3 "$file" || true
     done
     step "state machine on arm64" tests/archive/state_machine.sh || true
 }
@@ -359,6 +359,8 @@ echo "$tier tier, seed $seed; stages: ${stages[*]}"
 expect "the $tier tier runs to its end" false
 say "packages"
 deploy/dependencies.sh test
+tests/venv.sh
+PATH=$PWD/build/venv/bin:$PATH
 # The other packages take minutes on one core, and the simulator needs none of them.
 if [ "$tier" = second ] && wanted sim && build dev; then
     save_left_out

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Benchmarks of backlogs on disk. Nodes run with default limits, and mqttload checks every message.
 
   backlog.py capped [MESSAGES]     three nodes under a memory limit; the leader is killed

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """How fast a bridge sends its QoS 1 backlog over a link with a delay: this build, an earlier one
 and Mosquitto, in one run. The remote broker is a script that acknowledges each message at once.
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """One publisher sends to many absent persistent sessions, on three nodes at default limits.
 
   broadcast.py                                  10,000 sessions, 1,000 messages, 512 MiB a node

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """How busy 50 workers are whose jobs take from 10 ms to 10 s, on an endless and a finite backlog.
 
 Each worker runs one job at a time and acknowledges it afterwards. Job times are log-uniform, and

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The longest waits of unrelated clients during heavy operations and node faults.
 
     tests/bench/bystanders.py                    this build

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Each figure of this build as a ratio to the previous release, in alternating rounds of one run.
 
     tests/bench/compare.py               the durable path and a choice of other loads, in 12 minutes

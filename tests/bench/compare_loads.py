@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Plays the generated loads on this build and on the last release, and compares them.
 
 A load fails if it delivers fewer messages than on a release, or takes more than two commits longer.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """One consumer's rate with distant nodes, slow syncs and a distant client.
 
 Each cell starts three nodes at default settings and stores a backlog of 128-byte messages. A

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Simultaneous logins against PostgreSQL, and the latency of clients that are already connected.
 
   logins.py                 10,000 clients, one node with default settings

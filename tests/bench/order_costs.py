@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The cost of keeping a connection's messages in order, beside the previous release.
 
 Three nodes have one worker each. The publisher and the subscriber are on different nodes."""

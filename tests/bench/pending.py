@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Three nodes with many pending time-outs: their cost, and how punctual other time-outs are.
 
     tests/bench/pending.py                   ten million

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """TLS devices with persistent sessions on three nodes, one of which is killed.
 
     tests/bench/reconnect_storm.py                   36,000 devices; the leader is killed

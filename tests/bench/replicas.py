@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What nodes without a vote cost: three voters and some replicas under a fixed rate of durable
 messages, with clients on all nodes.
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Prints the median latency of POST /request, beside a request over MQTT that first subscribes to
 its reply. Both use raw sockets and the same responder, and take turns. Also prints the latency of
 POST /publish without and with 1,000 waiting calls. AVOCETD selects the binary."""

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Resizes a cluster under a fixed rate of durable messages: from 1 to 3 to 5 to 3 voters, then six
 replicas are added. Half of the messages are QoS 1 and half QoS 2. Clients move to the new nodes.
 

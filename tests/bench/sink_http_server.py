@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A fast HTTP service for sinks.py. It appends each request's body to a file before it responds.
 
   sink_http_server.py PORT FILE

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Benchmarks of sinks at default settings, with QoS 1 messages of 128 bytes.
 
   sinks.py faults [TYPE...]      an outage, a slow destination, a restart and a killed node

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Replays a stream on one node, alone and beside a queue. mqttload checks every message.
 
   streams.py replay [MESSAGES...]   fill and replay: rates, CPU time, memory and disk

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The CPU time that the background verification takes during a pass, as a share of one core.
 That bounds what it costs a node whose throughput is limited by its CPUs."""
 import argparse

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A work queue on three nodes, with and without poison jobs. The leader is killed half-way and
 started again. Every good job must be done, and every poison job must be a dead letter.
 

@@ -6,6 +6,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import textwrap
 import time
@@ -568,7 +569,10 @@ class PackageTest(ProgramCase):
 
     def test_python(self):
         shutil.copytree(CLIENTS / "python", self.folder / "source")
-        self.run_here(sys.executable, "-m", "venv", "--system-site-packages", "--without-pip", "v")
+        self.run_here(sys.executable, "-m", "venv", "--without-pip", "v")
+        # pip, setuptools and Paho come from the environment of the tests.
+        packages = sysconfig.get_path("purelib", vars={"base": self.folder / "v"})
+        pathlib.Path(packages, "tests.pth").write_text(sysconfig.get_path("purelib"))
         self.run_here("v/bin/python", "-m", "pip", "install", "--no-index", "--no-build-isolation",
                       "./source")
         self.check_example("python", ["v/bin/python", "-u"], "shop.py")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the last release's process tests, from the Git history, on this build. See README.md."""
 import argparse
 import concurrent.futures

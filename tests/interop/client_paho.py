@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A line-driven MQTT client on Paho for Python (python3-paho-mqtt 1.6).
 
     client_paho.py URL[,URL...] [--version 3.1|3.1.1|5] [--id ID]

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """What operators' scripts do with EMQX 5's HTTP API, and nothing of Avocet's own:
 it runs against either.
 

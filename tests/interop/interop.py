@@ -69,7 +69,7 @@ LIBRARIES = [
     Library("client_paho.py", "client_paho.py", ("3.1", "3.1.1", "5"),
             {"tcp": ("tcp", "mqtt"), "tls": ("ssl", "tls", "mqtts"),
              "ws": ("ws",), "wss": ("wss",)},
-            ["/usr/bin/python3", "{source}"]),
+            [sys.executable, "{source}"]),
     c_library("client_paho", "paho-mqtt3cs", silent=("5",)),
     c_library("client_paho_async", "paho-mqtt3as"),
     Library("client_mqttjs", "client_mqttjs.js", ("3.1", "3.1.1", "5"),

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs generated programs on real brokers, and checks them against order_model.py.
 
     order.py --programs 10000                    spread over all of Avocet's settings

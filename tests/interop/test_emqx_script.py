@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A script that was written for EMQX runs against three nodes as it is."""
 import pathlib
 import subprocess

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the examples in deploy/examples unchanged. Debian does not ship Paho for
 Java or HiveMQ's client, so their examples run only when PAHO_JAVA or HIVEMQ_JAVA
 holds the class path. Dapr and Octopus are not run: their settings are applied to
@@ -10,6 +10,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import threading
 import unittest
@@ -154,7 +155,7 @@ class ConsumerTest(unittest.TestCase):
                              name]
 
     def python(self, name):
-        return ["/usr/bin/python3", EXAMPLES / "consumer.py", "127.0.0.1",
+        return [sys.executable, EXAMPLES / "consumer.py", "127.0.0.1",
                 self.node.mqtt, name]
 
     def javascript(self, name):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A node dies, and every client library goes on at another one by itself,
 with its session; nothing that was published meanwhile is missing or double."""
 import subprocess

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Every client library, in every version of MQTT that it speaks, does the
 everyday things over plain TCP."""
 import time

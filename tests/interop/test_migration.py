@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Moving from another broker, as docs/guides/migration.md says: both run, and its bridge
 carries what is published at either. Here the other one is Mosquitto."""
 import pathlib

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """mosquitto_pub, mosquitto_sub and mosquitto_rr, with the options that scripts
 use."""
 import json
@@ -102,7 +102,7 @@ class PlainTest(Tools):
         out = self.output(reader)
         self.assertTrue(out.startswith(
             "ways/l|one|3\nways/l|two|3\nways/l|three|5\nways/s|all of it|9\n"
-            "ways/f|#!/usr/bin/python3"), out[:100])
+            "ways/f|#!/usr/bin/env python3"), out[:100])
         self.assertTrue(out.endswith("ways/n||0\n"), out[-20:])
 
     def test_repeat_publishes_again(self):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A Mosquitto broker and an Avocet node with the same configuration file, the
 same passwords and the same rights give the same answers.
 

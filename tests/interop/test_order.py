@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Programs that do not await answers get their messages, in order. See order_model.py."""
 import os
 import subprocess

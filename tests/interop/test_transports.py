@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Every client library over every transport and URL scheme that it knows;
 certificates on both sides; user names and passwords."""
 import os

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """changed.py COMMIT: prints the C files on standard input that clang-tidy must check again.
 
 Those are the files that have changed since COMMIT. clang-tidy sees a header only through a file

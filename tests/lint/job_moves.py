@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Prints each move of a job that only the code or only the architecture page allows."""
 import pathlib
 import re

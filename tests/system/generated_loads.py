@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Plays generated loads against AVOCETD, and judges them by counts. See README.md."""
 import argparse
 import collections

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Adds logs to a release's file, with the digests that releases compute. See README.md."""
 import argparse
 import collections
