@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions that run apt. The script that sources this file defines say() and die().
+# Functions that the installation scripts share. A script that sources them defines say() and die().
 
 configured_mirror=${AVOCET_DEBIAN_MIRROR:-http://deb.debian.org}
 
@@ -11,6 +11,12 @@ as_root() {
     else
         die "packages are missing, and sudo is not installed; run this command as root"
     fi
+}
+
+# has_version MINIMUM COMMAND...: compares the first version number that the command prints.
+has_version() {
+    [[ $("${@:2}" 2>/dev/null) =~ [0-9]+(\.[0-9]+)* ]] &&
+        dpkg --compare-versions "${BASH_REMATCH[0]}" ge "$1"
 }
 
 # A new machine often runs its own apt at first, which holds the locks.

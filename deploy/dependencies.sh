@@ -3,7 +3,7 @@
 #
 #   deploy/dependencies.sh build     what the build and the quickstart need
 #   deploy/dependencies.sh package   that, and what makes the Debian package
-#   deploy/dependencies.sh release   "build", and what packs the three client libraries
+#   deploy/dependencies.sh release   "build", and a check of the client libraries' runtimes
 #   deploy/dependencies.sh test      "build", and what tests/run.sh needs
 #   deploy/dependencies.sh ci        that, and what the other test tiers need (linters, a
 #                                    browser, databases, other clients, Mosquitto)
@@ -13,7 +13,11 @@
 #
 # "list-libraries" prints the packages of the libraries but libraft, and installs nothing.
 #
-# Where apt does not offer libraft 0.22.1, libraft.sh builds it. No package source is changed.
+# Where apt does not offer libraft 0.22.1, libraft.sh builds it. Where the compiler or CMake is too
+# old, toolchain.sh installs one. No package source is changed.
+#
+# Debian's runtimes are too old, so install these yourself: Python 3.15 and Node.js 26 for "test",
+# also Java 25 and Maven 3.10 for "release", and also Go 1.27 for "ci" and "all".
 set -euo pipefail
 here=$(dirname "$0")
 
@@ -21,21 +25,20 @@ libraries=(libc6-dev libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
     libcurl4-openssl-dev libjose-dev libpcre2-dev libcrypt-dev
     libpq-dev librdkafka-dev)
-build_packages=(cmake make gcc pkg-config "${libraries[@]}"
-    openssl mosquitto-clients curl ca-certificates tzdata python3)
+build_packages=(make pkg-config "${libraries[@]}"
+    openssl mosquitto-clients curl ca-certificates tzdata)
+command -v python3 >/dev/null || build_packages+=(python3) # for the quickstart's demo
 package_packages=(dpkg-dev file)
-release_packages=(python3-pip nodejs default-jdk-headless maven)
-test_packages=(ninja-build ccache lld libcriterion-dev libjwt-dev procps python3-jsonschema
-    python3-paho-mqtt python3-requests nodejs)
+test_packages=(ninja-build ccache lld-22 libcriterion-dev libjwt-dev procps python3-jsonschema
+    python3-paho-mqtt python3-requests)
+command -v gcc >/dev/null || test_packages+=(gcc) # for the manual's commands
 ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml shellcheck systemd
     btrfs-progs
     systemd-container man-db valgrind python3-psycopg python3-pip python3-venv libpaho-mqtt-dev
-    node-mqtt libmqtt-client-java default-jdk-headless golang-go
-    golang-github-eclipse-paho.mqtt.golang-dev chromium chromium-driver python3-selenium clang
-    libclang-rt-dev llvm clang-format clang-tidy kcat restic flake8 mypy eslint maven python3-dev
-    lintian)
-# Other builds of Node.js include npm, and conflict with Debian's.
-command -v npm >/dev/null || { test_packages+=(npm) && release_packages+=(npm); }
+    node-mqtt libmqtt-client-java
+    golang-github-eclipse-paho.mqtt.golang-dev chromium chromium-driver python3-selenium clang-22
+    libclang-rt-22-dev llvm-22 clang-format-22 clang-tidy-22 kcat restic flake8 mypy eslint
+    python3-dev lintian)
 ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb memcached)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)
@@ -70,7 +73,23 @@ check_system() {
     [ "$(getconf LONG_BIT)" = 64 ] ||
         die "Avocet needs a 64-bit system, such as x86-64 or arm64; this one has 32 bits"
     "$here/supported.sh" ||
-        die "this script needs Debian 12 or 13, or Ubuntu 24.04. On other systems, deploy/quickstart.sh and tests/run.sh use Docker or Podman, and deploy/archive.sh builds a portable archive for Linux; see docs/guides/archive.md"
+        die "this script needs Debian 12 or 13, or Ubuntu 24.04 with GCC 16 or Clang 22. On other systems, deploy/quickstart.sh and tests/run.sh use Docker or Podman, and deploy/archive.sh builds a portable archive for Linux; see docs/guides/archive.md"
+}
+
+# require NAME MINIMUM COMMAND...: the command prints the version.
+require() {
+    has_version "${@:2}" ||
+        die "'$0 $mode' needs $1 $2 or later, but '${*:3}' prints: $("${@:3}" 2>&1 | head -n 1). Install it, and put it first in PATH"
+}
+
+check_runtimes() {
+    [[ $mode == @(test|release|ci|all) ]] || return 0
+    require Python 3.15 python3 --version
+    require Node.js 26 node --version
+    [ "$mode" != test ] || return 0
+    require Java 25 javac --version
+    require Maven 3.10 mvn --batch-mode --version
+    [ "$mode" = release ] || require Go 1.27 go version
 }
 
 # An installed libraft of another version stays, because other programs may need it.
@@ -85,7 +104,6 @@ install_raft() {
 
 install_missing() {
     local missing=() p
-    check_system
     for p in "$@"; do
         installed "$p" || missing+=("$p")
     done
@@ -94,6 +112,14 @@ install_missing() {
         apt_update
         apt_install "${missing[@]}"
     fi
+}
+
+# prepare PACKAGE...: installs these and all that the build needs.
+prepare() {
+    check_system
+    check_runtimes
+    install_missing "${build_packages[@]}" "$@"
+    "$here/toolchain.sh" install
     has_raft || install_raft
 }
 
@@ -113,23 +139,20 @@ install_stopped() {
 }
 
 case "$mode" in
-build) install_missing "${build_packages[@]}" ;;
-package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
-release) install_missing "${build_packages[@]}" "${release_packages[@]}" ;;
-test) install_missing "${build_packages[@]}" "${test_packages[@]}" ;;
+build | release) prepare ;;
+package) prepare "${package_packages[@]}" ;;
+test) prepare "${test_packages[@]}" ;;
 ci)
-    install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}"
+    prepare "${test_packages[@]}" "${ci_packages[@]}"
     install_stopped "${ci_services[@]}"
     ;;
 list-libraries) printf '%s\n' "${libraries[@]}" ;;
-archive) install_missing "${build_packages[@]}" qemu-user-static patchelf ;;
+archive) prepare qemu-user-static patchelf ;;
 containers)
-    install_missing "${build_packages[@]}" podman runc netavark aardvark-dns catatonit iptables \
-        slirp4netns debootstrap
+    prepare podman runc netavark aardvark-dns catatonit iptables slirp4netns debootstrap
     ;;
 all)
-    install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}" apache2-utils \
-        python3-fusepy
+    prepare "${test_packages[@]}" "${ci_packages[@]}" apache2-utils python3-fusepy
     install_stopped "${ci_services[@]}" redis-server
     ;;
 *) die "usage: $0 build|package|release|test|ci|archive|containers|all" ;;

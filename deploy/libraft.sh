@@ -7,6 +7,7 @@
 #
 # The prefix is on no search path, so other programs keep the system's libraft.
 set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
 
 version=0.22.1
 file=raft_$version.orig.tar.gz # Debian applies no patches
@@ -17,7 +18,7 @@ say() { printf 'libraft: %s\n' "$*"; }
 die() { say "$*" >&2; exit 1; }
 
 # shellcheck source=deploy/apt.sh
-. "$(dirname "$0")/apt.sh"
+. "$here/apt.sh"
 
 download() { debian_download "pool/main/r/raft/$file" $sha256 "$1"; }
 
@@ -26,7 +27,7 @@ download() { debian_download "pool/main/r/raft/$file" $sha256 "$1"; }
 compile() {
     rm src/uv*.c src/{compress,fixture,syscall}.c
     sed 's/@enable_v0@//' include/raft.h.in >include/raft.h
-    ${CC:-gcc} -std=c11 -O2 -s -shared -fPIC -fvisibility=hidden -fno-omit-frame-pointer \
+    ${CC:-$("$here/toolchain.sh" compiler)} -std=c11 -O2 -s -shared -fPIC -fvisibility=hidden -fno-omit-frame-pointer \
         -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 \
         -D_GNU_SOURCE -DNDEBUG -Wl,-soname,libraft.so.0,-z,defs,-z,relro,-z,now \
         -o libraft.so.0 src/*.c

@@ -13,7 +13,8 @@
 #   deploy/quickstart.sh cafile     print the path of the CA certificate
 #
 # In the portable archive, it installs and builds nothing. On a system other than
-# Debian 12 or 13 or Ubuntu 24.04, it runs in a container (container.sh).
+# Debian 12 or 13, or Ubuntu 24.04 with GCC 16 or Clang 22, it runs in a container
+# (container.sh).
 #
 # Ports of nodes 1 to 3: MQTT 1883-1885, TLS 8883-8885, WebSocket 8083-8085 (path
 # /mqtt), HTTP 18083-18085, cluster 17881-17883.
@@ -166,6 +167,7 @@ build() {
         return
     fi
     "$root/deploy/dependencies.sh" build
+    PATH=$("$root/deploy/toolchain.sh" path)
     say "Building, which takes a few minutes at first; the progress is in $home/build.log"
     (cd "$root" && cmake --preset release >/dev/null &&
         cmake --build --preset release -j "$(nproc)" -- -s) >"$home/build.log" 2>&1 ||

@@ -27,6 +27,7 @@ die() { say "$*" >&2; exit 1; }
 
 step_package() {
     deploy/dependencies.sh package
+    PATH=$(deploy/toolchain.sh path)
     cmake --preset release
     cmake --build --preset release -j "$(nproc)"
     cpack --preset release

@@ -5,10 +5,10 @@
 
 FROM debian:13 AS build
 WORKDIR /src
-COPY deploy/apt.sh deploy/dependencies.sh deploy/libraft.sh deploy/supported.sh deploy/
+COPY deploy/apt.sh deploy/dependencies.sh deploy/libraft.sh deploy/supported.sh deploy/toolchain.sh deploy/
 RUN apt-get update && deploy/dependencies.sh package
 COPY . .
-RUN cmake --preset release && cmake --build --preset release -j "$(nproc)" && cpack --preset release
+RUN PATH=$(deploy/toolchain.sh path) && cmake --preset release && cmake --build --preset release -j "$(nproc)" && cpack --preset release
 
 FROM debian:13-slim
 COPY --from=build /src/build/release/*.deb /tmp/package/

@@ -43,14 +43,63 @@ class PlatformTest(unittest.TestCase):
         self.assertEqual(done.returncode, status, done.stderr)
         return " ".join(done.stderr.split())
 
-    def refusal_of_dependencies(self, scripts):
-        """Runs dependencies.sh with these commands, and with none that installs anything."""
-        for name, script in {"getconf": "echo 64", "sed": "echo jammy", **scripts}.items():
+    def install_commands(self, scripts, programs=()):
+        for name, script in scripts.items():
             (self.dir / name).write_text("#!/bin/sh\n" + script)
             (self.dir / name).chmod(0o755)
-        for name in ("bash", "awk", "dirname", "dpkg"):
-            (self.dir / name).symlink_to(shutil.which(name))
-        return self.refusal(ROOT / "deploy/dependencies.sh", "build", PATH=str(self.dir))
+        for name in ("bash", "awk", "dirname", "dpkg", "head", *programs):
+            if not (self.dir / name).exists():
+                (self.dir / name).symlink_to(shutil.which(name))
+
+    def refusal_of_dependencies(self, scripts, mode="build"):
+        """Runs dependencies.sh with these commands, and with none that installs anything."""
+        self.install_commands({"getconf": "echo 64", "sed": "echo jammy", **scripts})
+        return self.refusal(ROOT / "deploy/dependencies.sh", mode, PATH=str(self.dir))
+
+    def test_an_old_runtime_is_refused_only_by_the_modes_that_need_it(self):
+        new = {"python3": "echo Python 3.15.0", "node": "echo v26.1.0", "javac": "echo javac 25",
+               "mvn": "echo Apache Maven 3.10.3", "go": "echo go version go1.27.5 linux/amd64",
+               "sed": "echo trixie", "id": "echo 0", "dpkg-query": "exit 1", "grep": "exit 1",
+               "apt-get": 'echo "apt-get $2" >&2; exit 1'}
+        self.install_commands({}, ["env"])
+        for program, old, needs, first_mode in (
+                ("python3", "Python 3.9.2", "Python 3.15", "test"),
+                ("node", "v18.20.4", "Node.js 26", "test"),
+                ("javac", "javac 17.0.2", "Java 25", "release"),
+                ("mvn", "Apache Maven 3.8.7", "Maven 3.10", "release"),
+                ("go", "go version go1.19.8 linux/amd64", "Go 1.27", "ci")):
+            modes = ["package", "test", "release", "ci"]
+            for mode in modes:
+                with self.subTest(program=program, mode=mode):
+                    error = self.refusal_of_dependencies(new | {program: f"echo {old}"}, mode)
+                    if modes.index(mode) < modes.index(first_mode):
+                        self.assertIn("apt-get install", error)
+                    else:
+                        self.assertRegex(error, f"^dependencies: .*needs {needs} .*{old}")
+        del new["node"]
+        (self.dir / "node").unlink()
+        self.assertRegex(self.refusal_of_dependencies(new, "test"), "Node.js 26 .*not found")
+
+    def test_ubuntu_needs_a_new_compiler_or_a_package_of_one(self):
+        for candidate, compiler, status in (("(none)", "exit 1", 1), ("(none)", "exit 0", 0),
+                                            ("1:22.1.8-1", "exit 1", 0)):
+            self.install_commands({"sed": "echo noble", "apt-get": "exit 9", "cc": compiler,
+                                   "apt-cache": f"echo 'Candidate: {candidate}'"}, ["grep"])
+            self.refusal(ROOT / "deploy/supported.sh", status=status, PATH=str(self.dir))
+
+    def test_a_new_toolchain_is_used_and_an_old_one_is_not(self):
+        script = ROOT / "deploy/toolchain.sh"
+
+        def output(action):
+            return subprocess.check_output([script, action], env={"PATH": self.dir}, text=True)
+
+        self.install_commands({"cc": "exit 1", "cmake": "echo cmake version 3.31.6"})
+        self.assertIn("GCC 16 or Clang 22", self.refusal(script, "compiler", PATH=str(self.dir)))
+        self.assertEqual(output("path"), f"/usr/local/lib/avocet-cmake/bin:{self.dir}\n")
+        self.install_commands({"gcc-16": "exit 0", "cmake": "echo cmake version 4.10.0"})
+        self.assertEqual(output("compiler"), "gcc-16\n")
+        self.assertEqual(output("path"), f"{self.dir}\n")
+        self.assertEqual(output("install"), "")
 
     def test_the_scripts_refuse_an_older_ubuntu(self):
         (self.dir / "grep").symlink_to(shutil.which("grep"))
@@ -112,8 +161,8 @@ class PlatformTest(unittest.TestCase):
 
     @tier.deep_only
     def test_warnings_are_errors_only_with_a_tested_compiler(self):
-        for version, setting, expected in (("12.2.0", "TESTED", True), ("16.1.0", "TESTED", False),
-                                           ("16.1.0", "ON", True)):
+        for version, setting, expected in (("16.1.0", "TESTED", True), ("17.1.0", "TESTED", False),
+                                           ("17.1.0", "ON", True)):
             (self.dir / "version.cmake").write_text(
                 f"set(CMAKE_C_COMPILER_ID GNU)\nset(CMAKE_C_COMPILER_VERSION {version})\n")
             subprocess.run(["cmake", "-S", ROOT, "-B", self.dir, "-DTESTS=OFF",

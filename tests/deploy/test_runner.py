@@ -29,6 +29,7 @@ class RunnerTest(unittest.TestCase):
         for name in ("deploy/dependencies.sh", "deploy/supported.sh", "tests/clients/build.sh",
                      "tests/process.sh"):
             self.script(name, "true")
+        self.script("deploy/toolchain.sh", 'echo "$PATH"')
         for name in ("tests/run.sh", "tests/report.py", "CMakePresets.json"):
             shutil.copy(ROOT / name, self.root / name)
         self.write("CMakeLists.txt", PROJECT)
