@@ -201,12 +201,16 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
                          : min_u64(v.capacity, u->own + u->state.disk_free);
     v.usable = max_u64(saturating_sub(reach, v.reserve), 1);
 
-    uint64_t log_limit = file_limit(&u->log, u, u->contested ? 0 : u->ballast);
+    /* Another program may be the first to get what the ballast frees. */
+    uint64_t own_ballast = u->contested ? 0 : u->ballast;
+    uint64_t own_room =
+        saturating_sub(file_limit(&u->state, u, own_ballast), u->state.used);
+    uint64_t log_limit = file_limit(&u->log, u, own_ballast);
     uint64_t log_reserve = min_u64(v.reserve / 2, LOG_RESERVE_MAX);
     uint64_t log_room = saturating_sub(log_limit, u->log.used);
     uint64_t reserved = v.reserve + min_u64(u->promised, v.reserve);
     uint64_t threshold = reserved + (was_low ? v.reserve / 8 : 0);
-    v.low = unpinned_room < threshold || log_limit < log_reserve;
+    v.low = own_room < threshold || log_limit < log_reserve;
     uint64_t log_space = log_space_alone(u, log_limit);
     v.budget = budget_of(u, v.room, log_space);
     v.log_budget = v.low ? 0 : saturating_sub(log_limit, v.reserve) / 4;

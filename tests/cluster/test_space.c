@@ -159,6 +159,17 @@ Test(space, the_ballast_grows_with_the_state_and_goes_when_the_disk_is_full)
     cr_assert_eq(space_assess(&u, true).ballast, 0, "it does not flap");
 }
 
+Test(space, new_messages_do_not_count_on_a_contested_ballast)
+{
+    struct space_usage u = disk(5000, 5000);
+    u.state.disk_free = 0;
+    u.state.allocated = u.state.file + SPACE_RESERVE_MAX / 2;
+    u.ballast = SPACE_RESERVE_MAX;
+    cr_assert_not(space_assess(&u, false).low);
+    u.contested = true;
+    cr_assert(space_assess(&u, false).low);
+}
+
 Test(space, the_log_leaves_the_last_free_space_to_the_checkpoint)
 {
     struct space_usage u = disk(9860, 9860);
