@@ -1,12 +1,19 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
+include(cmake/compiler.cmake)
 project(avocet VERSION 0.10.0 LANGUAGES C DESCRIPTION "A clustered MQTT broker")
 
+set(is_new_enough TRUE)
+check_compiler(is_new_enough ${CMAKE_C_COMPILER})
+if(NOT is_new_enough)
+  message(FATAL_ERROR "Avocet needs GCC 16 or Clang 22, but the compiler is ${CMAKE_C_COMPILER_ID} "
+    "${CMAKE_C_COMPILER_VERSION}. Run 'deploy/dependencies.sh build', and configure with --fresh.")
+endif()
 if(NOT CMAKE_SIZEOF_VOID_P EQUAL 8)
   message(FATAL_ERROR "Avocet needs a 64-bit system, such as x86-64 or arm64, because it maps "
     "its whole store into memory. This compiler builds 32-bit programs.")
 endif()
 
-set(CMAKE_C_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -65,8 +72,7 @@ target_compile_options(flags INTERFACE
 target_link_libraries(flags INTERFACE Threads::Threads)
 # Other compilers have other warnings, which must not stop a user's build.
 if(WERROR STREQUAL "TESTED")
-  set(compilers_of_debian_12_and_13 "^(GNU (12|14)|Clang (14|19))\\.")
-  if(NOT "${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "${compilers_of_debian_12_and_13}")
+  if(NOT "${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 16|Clang 22)\\.")
     set(WERROR OFF)
   endif()
 endif()

@@ -22,8 +22,8 @@ reset() { rm -rf "$counters"; }
 lines_by_file() {
     local first=$1
     shift
-    llvm-profdata merge --sparse --output "$counters.profdata" "$counters"
-    llvm-cov export --format=lcov --summary-only --instr-profile "$counters.profdata" \
+    llvm-profdata-22 merge --sparse --output "$counters.profdata" "$counters"
+    llvm-cov-22 export --format=lcov --summary-only --instr-profile "$counters.profdata" \
         "$first" "${@/#/--object=}" |
         awk -F : -v root="$PWD/" -v real_root="$(pwd -P)/" '
             $1 == "SF" {

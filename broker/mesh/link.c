@@ -311,6 +311,6 @@ void mesh_link_tick(struct mesh_link *l, uint64_t now_ms)
     }
     if (silent && now_ms - l->told_ms >= limit) {
         l->told_ms = now_ms;
-        m->opt.events.unreachable(m->opt.events.ctx, l->node, l->incarnation);
+        m->opt.events.timed_out(m->opt.events.ctx, l->node, l->incarnation);
     }
 }

@@ -50,7 +50,7 @@ struct mesh_events {
     void (*lag)(void *ctx, const struct lag_notice *notice);
     /* No link to a live node for D ms. The time in which the current
      * handshake has advanced does not count. */
-    void (*unreachable)(void *ctx, uint64_t node, uint64_t incarnation);
+    void (*timed_out)(void *ctx, uint64_t node, uint64_t incarnation);
     void *ctx;
 };
 

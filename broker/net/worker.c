@@ -480,7 +480,7 @@ static struct mesh *new_mesh(struct worker *w)
                                           .lost = on_mesh_lost,
                                           .room = on_mesh_room,
                                           .lag = on_mesh_lag,
-                                          .unreachable = on_unreachable,
+                                          .timed_out = on_unreachable,
                                           .ctx = w}};
     return mesh_create(&opt);
 }

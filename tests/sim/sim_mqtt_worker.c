@@ -396,7 +396,7 @@ static struct mesh *new_mesh(struct session_host *h)
                    .lost = session_mesh_lost,
                    .room = session_mesh_room,
                    .lag = session_mesh_lag,
-                   .unreachable = on_unreachable,
+                   .timed_out = on_unreachable,
                    .ctx = h}};
     return mesh_create(&opt);
 }
@@ -430,7 +430,7 @@ void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number)
     };
     static const enum session_owner owners[] = {
         SESSION_OWNER_ANY, SESSION_OWNER_USER, SESSION_OWNER_CHECKED};
-    h->limits.session_owner = owners[sim_node_id(n->node) % 3];
+    h->limits.session_owner = (uint8_t)owners[sim_node_id(n->node) % 3];
     h->router = router_create(number, 0);
     outbox_pool_init(&h->pool, 1 << 16);
     rand_seed(&h->rand, rand_u64(&sim_current->random));

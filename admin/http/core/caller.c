@@ -34,9 +34,10 @@ void caller_delete_account(struct request *q, enum account_kind kind,
     }
     /* While the database is not in use, the name belongs to another source. */
     if (api || database_is_used()) {
-        struct command c = {
-            .type = COMMAND_REVOKE,
-            .revoke = {api, buf_bytes(&owner), buf_bytes(&setting)}};
+        struct command c = {.type = COMMAND_REVOKE,
+                            .revoke = {.api = api,
+                                       .owner = buf_bytes(&owner),
+                                       .setting = buf_bytes(&setting)}};
         job_submit(q, &c, 0, done);
     } else {
         setting_set(q, buf_bytes(&setting), (struct bytes){0}, done);

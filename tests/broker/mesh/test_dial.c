@@ -164,7 +164,7 @@ static void create_mesh(unsigned unreachable_ms)
         .link_bytes_max = 1U << 20,
         .unreachable_ms = unreachable_ms,
         .dialer = {.begin = hello_begin, .step = hello_step, .end = hello_end},
-        .events = {.unreachable = on_unreachable}});
+        .events = {.timed_out = on_unreachable}});
 }
 
 static void setup(void)

@@ -177,7 +177,7 @@ static void create(struct node *n, size_t link_bytes_max,
                                           .lost = on_lost,
                                           .room = on_room,
                                           .lag = on_lag,
-                                          .unreachable = on_unreachable,
+                                          .timed_out = on_unreachable,
                                           .ctx = n}};
     n->mesh = mesh_create(&opt);
 }
