@@ -18,7 +18,7 @@ struct skips {
     struct skip {
         struct command_place place;
         json_t *found; /* what is saved of the command; NULL until then */
-    } * items;
+    } *items;
 };
 
 /* Adds a list such as "17.1,20.3.8". False if it is malformed or too long. */

@@ -7,8 +7,8 @@
 #define PACKET_OVERHEAD 8U
 #define FILTER_OVERHEAD 3U
 
-static const uint64_t retry_delay_ms[] = {
-    [SIDE_LOCAL] = 200, [SIDE_REMOTE] = 10000};
+static const uint64_t retry_delay_ms[] = {[SIDE_LOCAL] = 200,
+                                          [SIDE_REMOTE] = 10000};
 
 void subscriber_init(struct subscriber *s, struct peer *peer,
                      const struct topics *topics)

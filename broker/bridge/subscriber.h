@@ -24,7 +24,7 @@ struct subscriber {
     struct subscription_state {
         uint16_t id;     /* of the unanswered SUBSCRIBE, or 0 */
         uint8_t refusal; /* a reason code, or 0 */
-    } * states;          /* by rule */
+    } *states;           /* by rule */
     enum retained_wish wish;
     uint16_t last_id;
     uint64_t retry_ms;

@@ -22,7 +22,7 @@ struct replica_routes {
     struct replica_change {
         struct filter_node *node;
         uint64_t told; /* workers whose routers hold something of it */
-    } * changed;
+    } *changed;
     size_t changed_count, changed_cap;
     struct filter_matches matches;
     uint64_t epoch; /* of the last routes sent */
@@ -30,7 +30,7 @@ struct replica_routes {
         uint64_t epoch;
         uint64_t before;  /* index of the last entry that it does not cover */
         unsigned waiting; /* workers that have not answered */
-    } * epochs;           /* ring of those outstanding, in order */
+    } *epochs;            /* ring of those outstanding, in order */
     size_t epoch_first, epoch_count, epoch_cap;
     uint64_t epoch_done; /* all up to this one are answered */
     uint64_t flushed;    /* index up to which epochs cover all changes */

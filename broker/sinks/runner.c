@@ -15,10 +15,10 @@
 
 #include <assert.h>
 
-#define REOPEN_MS       1000 /* after the destination could not be opened */
-#define PRUNE_MS        1000 /* the longest wait while the window has messages */
-#define BLOCKERS_MS     50 /* between two looks for keys that should go to disk */
-#define REPORT_MS       50   /* results share a report for so long */
+#define REOPEN_MS   1000 /* after the destination could not be opened */
+#define PRUNE_MS    1000 /* the longest wait while the window has messages */
+#define BLOCKERS_MS 50   /* between two looks for keys that should go to disk */
+#define REPORT_MS   50   /* results share a report for so long */
 #define REPORT_MESSAGES 500U /* or until they are so many */
 #define HANG_MS         750U /* below the shortest timeout_s */
 #define NS_PER_S        UINT64_C(1000000000)

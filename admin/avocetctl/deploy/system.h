@@ -8,7 +8,7 @@
 #include <sys/types.h>
 
 #define SYSTEM_FILE_MAX  (1U << 20) /* bytes */
-#define SYSTEM_OWN_GROUP ((gid_t)-1)
+#define SYSTEM_OWN_GROUP ((gid_t) - 1)
 
 /* "-" is standard input. The caller frees *out, which is NULL if the file does
  * not exist. */

@@ -290,7 +290,7 @@ static void warn_of_rest(struct request *q, struct job *j)
                      "add the user again",
                      BYTES_TEXT(p->user), (unsigned long long)p->sessions);
     }
-    void (*then)(struct request * q) = p->then;
+    void (*then)(struct request *q) = p->then;
     purge_close(p);
     mem_free(p);
     q->state = NULL;

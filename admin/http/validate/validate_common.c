@@ -10,8 +10,8 @@
 #include <strings.h>
 
 #define NAME_COMPARED_MAX 48u
-#define NAME_SHORT        3u /* one edit after the first letter; none if shorter */
-#define NAME_LONG         10u /* from this length on, two edits are allowed */
+#define NAME_SHORT 3u  /* one edit after the first letter; none if shorter */
+#define NAME_LONG  10u /* from this length on, two edits are allowed */
 
 bool validate_fail(struct validation *out, const char *fmt, ...)
 {

@@ -25,7 +25,7 @@ struct retries {
     struct retry_queue {
         struct mesh_retry *first, *last;
         struct precedence precedence;
-    } * queues; /* RETRIES_NODES of them; NULL before the first frame */
+    } *queues; /* RETRIES_NODES of them; NULL before the first frame */
 };
 
 /* Copies `frame`, and references its message. */

@@ -33,7 +33,7 @@ struct page {
     struct page_user {
         struct holder *holder; /* a reference */
         uint32_t keys;
-    } * users;
+    } *users;
     struct pair digests[DEDUP_PAGE_KEYS];
 };
 

@@ -19,9 +19,7 @@ _Static_assert(HISTORY_OUTCOMES <= OUTCOME_MASK + 1, "an outcome has 4 bits");
 
 #define TOPIC_PREFIX STREAM_TOPIC "/" STREAM_HISTORY "/"
 #define OUTCOME(name)                                                          \
-    {                                                                          \
-        name, TOPIC_PREFIX "job/" name, TOPIC_PREFIX "timer/" name             \
-    }
+    {name, TOPIC_PREFIX "job/" name, TOPIC_PREFIX "timer/" name}
 
 static const struct {
     const char *name, *job_topic, *timer_topic;
@@ -65,10 +63,7 @@ enum field_type {
     FIELD_TEXT
 };
 
-#define FIELD(type, member)                                                    \
-    {                                                                          \
-        type, offsetof(struct history_record, member)                          \
-    }
+#define FIELD(type, member) {type, offsetof(struct history_record, member)}
 
 static const struct field {
     enum field_type type;

@@ -19,8 +19,8 @@ struct session_charge {
     uint32_t bytes : 29;
     uint32_t counts : 1;   /* among the sessions */
     uint32_t receives : 1; /* it can have a backlog */
-    uint32_t
-        unlogged : 1; /* a cluster of one has kept its OPEN out of the log */
+    uint32_t unlogged
+        : 1; /* a cluster of one has kept its OPEN out of the log */
     uint32_t local_bytes; /* of the subscriptions that only its node knows */
 };
 

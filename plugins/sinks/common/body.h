@@ -19,10 +19,8 @@ struct sink_body {
 /* The rows for sink_fields_read(). */
 #define SINK_BODY_FIELDS(body)                                                 \
     {"body", .any = &(body)->template},                                        \
-    {                                                                          \
-        "escaping", .text = &(body)->escaping_name,                            \
-                    .choices = "json, influxdb, csv, spreadsheet, url, none"   \
-    }
+        {"escaping", .text = &(body)->escaping_name,                           \
+         .choices = "json, influxdb, csv, spreadsheet, url, none"}
 
 /* Completes a body whose fields have been read. Returns 0, or -1 with an error
  * that gives the position. */

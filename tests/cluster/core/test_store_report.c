@@ -27,8 +27,8 @@ Test(store_report, the_space_is_unknown_until_a_majority_has_reported)
 
 Test(store_report, a_silent_voter_proves_no_space)
 {
-    struct store_report r[CLUSTER_NODES_MAX + 1] = {
-        [1] = {.usable = 900}, [2] = {.usable = 1}};
+    struct store_report r[CLUSTER_NODES_MAX + 1] = {[1] = {.usable = 900},
+                                                    [2] = {.usable = 1}};
     struct cluster_stores s = store_summarize(r, VOTERS, VOTERS);
     cr_assert_eq(s.usable_min, 1);
     r[3].usable = 700;
@@ -40,8 +40,8 @@ Test(store_report, a_silent_voter_proves_no_space)
 
 Test(store_report, one_of_two_voters_is_no_majority)
 {
-    const struct store_report r[CLUSTER_NODES_MAX + 1] = {
-        [1] = {.usable = 900}, [2] = {.usable = 1}};
+    const struct store_report r[CLUSTER_NODES_MAX + 1] = {[1] = {.usable = 900},
+                                                          [2] = {.usable = 1}};
     struct cluster_stores s =
         store_summarize(r, VOTERS & ~CLUSTER_NODE_BIT(3), VOTERS);
     cr_assert_eq(s.usable_min, 1);

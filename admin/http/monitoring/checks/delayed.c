@@ -12,8 +12,8 @@
 
 #define OWNER_SHOWN_MAX      64u
 #define DELAYED_OWNERS_NAMED 3u
-#define DELAYED_LOW_PERCENT  90u   /* below it, the alarm ends */
-#define LINE_LATE_MS         5000U /* a shorter wait in a line is only a burst */
+#define DELAYED_LOW_PERCENT  90u /* below it, the alarm ends */
+#define LINE_LATE_MS 5000U       /* a shorter wait in a line is only a burst */
 
 static void describe_owner(struct buf *out, struct delayed_owner owner)
 {

@@ -51,7 +51,7 @@ struct ended_values {
         const struct ended_page *page; /* may be NULL */
         struct buf row;
         uint64_t count; /* of all reads */
-    } * last_read;
+    } *last_read;
 };
 
 struct ended {

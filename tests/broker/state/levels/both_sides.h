@@ -25,7 +25,7 @@ static inline void open_previous(void)
     Test(suite, name##_below)                                                  \
     {                                                                          \
         ONLY_BELOW(level);                                                     \
-        open_at_level((level)-1);                                              \
+        open_at_level((level) - 1);                                            \
         name(false);                                                           \
         world_close();                                                         \
     }                                                                          \
