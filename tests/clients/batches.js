@@ -1,5 +1,4 @@
 // A program of test_library_batches.py, which describes the arguments and the output.
-/* global Atomics, SharedArrayBuffer */
 const {connect} = require("../../clients/node");
 
 const [url, topic, call, scenario, count] = process.argv.slice(2);

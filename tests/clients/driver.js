@@ -1,4 +1,3 @@
-/* global Atomics, SharedArrayBuffer */
 // Lets library_case.py call the Node.js library. driver.py describes the protocol.
 const {AsyncLocalStorage} = require("async_hooks");
 const dns = require("dns");

@@ -1,0 +1,8 @@
+// For the JavaScript outside clients/node, which has its own configuration.
+import js from '@eslint/js';
+import globals from 'globals';
+
+export default [
+  js.configs.recommended,
+  { languageOptions: { globals: { ...globals.browser, ...globals.node } } },
+];
