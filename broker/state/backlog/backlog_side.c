@@ -6,6 +6,7 @@
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/admission.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/side_lanes.h"
 
 /* The time after a look that found nothing to shelve. */
@@ -35,6 +36,11 @@ struct head_size backlog_side_share(const struct machine *m,
 
 /* ---- finding a group whose jobs should move */
 
+static bool is_crowded(const struct machine *m, const struct group *g)
+{
+    return backlog_group_is_crowded(m, g) || moves_retries_fill_head(m, g);
+}
+
 static bool take_turn(struct machine *m, const struct group *g, uint64_t now_ms)
 {
     if (now_ms < g->side_scan_ms) {
@@ -47,7 +53,7 @@ static bool take_turn(struct machine *m, const struct group *g, uint64_t now_ms)
 void backlog_side_notice_reader(struct machine *m, const struct group *g,
                                 uint64_t now_ms)
 {
-    if (!g->policy.sink && backlog_group_is_crowded(m, g)) {
+    if (!g->policy.sink && is_crowded(m, g)) {
         (void)take_turn(m, g, now_ms);
     }
 }
@@ -61,7 +67,7 @@ bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms)
         (side->queue == NULL || lane_queue_next(side->queue, NULL) != lane)) {
         return false;
     }
-    if (!backlog_group_is_crowded(m, g)) {
+    if (!is_crowded(m, g)) {
         return false;
     }
     lane_trim_at(lane, now_ms + RESCAN_MS); /* the look may come to nothing */
@@ -72,7 +78,7 @@ bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out)
 {
     struct group *g = groups_get(m->groups, m->crowded_group);
     m->crowded_group = 0;
-    if (g == NULL || !backlog_group_is_crowded(m, g)) {
+    if (g == NULL || !is_crowded(m, g)) {
         return false;
     }
     bool found =

@@ -56,15 +56,19 @@ static bool has_idle_member(const struct group *g)
     return false;
 }
 
-/* Jobs in flight count too, unless their consumer would stop an idle one. Those
- * that wait for a retry count only once they cannot move to a side lane. */
+/* Jobs in flight count too, unless their consumer would stop an idle one. */
 static bool has_enough_jobs(const struct machine *m, const struct group *g)
 {
-    uint64_t retries = m->moves.asides_wait ? 0 : g->deferred.count;
-    uint64_t bytes = g->waiting_bytes - (retries > 0 ? g->deferred_bytes : 0);
-    return is_enough(m, group_head_count(g) - retries, bytes) ||
-           (is_enough(m, g->entry_count - retries, bytes + g->assigned_bytes) &&
+    return is_enough(m, group_head_count(g), g->waiting_bytes) ||
+           (is_enough(m, g->entry_count,
+                      g->waiting_bytes + g->assigned_bytes) &&
             !has_idle_member(g));
+}
+
+bool moves_retries_fill_head(const struct machine *m, const struct group *g)
+{
+    return !g->policy.ordered &&
+           is_enough(m, g->deferred.count, g->deferred_bytes);
 }
 
 /* Deleting or replaying its dead letters releases a failing queue. */

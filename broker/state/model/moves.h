@@ -18,7 +18,8 @@ struct machine;
 struct moves {
     uint64_t round_bytes; /* one record may exceed it; 0: no limit */
     uint64_t head_bytes;  /* of one receiver, while `failures_wait` */
-    bool asides_wait, replays_wait, deliveries_wait;
+    bool replays_wait, deliveries_wait;
+    bool asides_wait; /* not even one copy of the jobs in memory would fit */
     /* Only the room for the dead letters of the jobs in memory is left. */
     bool failures_wait;
 };
@@ -30,6 +31,8 @@ uint64_t moves_round_bytes(const struct machine *m);
 bool moves_wait(const struct machine *m, const struct lane *lane);
 /* The same for a group's main lane, or the stream that it reads. */
 bool moves_group_waits(const struct machine *m, const struct group *g);
+/* Do its retries alone keep the group's main lane waiting? */
+bool moves_retries_fill_head(const struct machine *m, const struct group *g);
 /* The bytes of jobs that may move from a head to side lanes at once; 0: none.
  * That adds to the data if other receivers share their messages. */
 uint64_t moves_aside_bytes(const struct machine *m);

@@ -131,6 +131,32 @@ Test(moves, retries_take_little_space_while_failures_wait)
     cr_assert_geq(consumers[0].received, 100);
 }
 
+Test(moves, retries_count_towards_a_short_head)
+{
+    fill("declared=true on_reject=retry retry_min_s=1");
+    set_limit("queue_head_max", "100");
+    limit(FULL);
+    start_failing_consumer();
+    cr_assert_leq(the_group()->entry_count, 8);
+}
+
+static enum answer reject_first_half(unsigned job)
+{
+    return job < JOBS / 2 ? ANSWER_REJECT : ANSWER_ACK;
+}
+
+Test(moves, retries_leave_a_short_head_to_the_healthy_jobs)
+{
+    fill("declared=true on_reject=retry retry_min_s=600");
+    set_limit("queue_head_max", "1000");
+    limit(FULL);
+    consumers[0].answer = reject_first_half;
+    join(0, 1, false);
+    pass_ms(1000);
+    cr_assert_eq(consumers[0].received, JOBS);
+    cr_assert_leq(the_group()->entry_count, 8);
+}
+
 static void start_hanging_consumer(void)
 {
     fill("declared=true prefetch=50");
