@@ -45,8 +45,8 @@ def suite_results(suite):
 def is_complete(suite, results):
     """Whether the last ctest ran to its end, and `results` has every failure that it counted."""
     log = "".join(read(attempt / "log") for attempt in attempts(suite)[-1:])
-    if totals := re.findall(r"^\d+% tests passed, (\d+) tests failed", log, re.M):
-        return int(totals[-1]) <= sum(not r.passed for r in results)
+    if totals := re.findall(r"^\d+% tests passed(?:, (\d+) tests failed)? out of", log, re.M):
+        return int(totals[-1] or 0) <= sum(not r.passed for r in results)
     # A resumed run may have nothing left to do.
     return bool(results and re.search("^No tests were found", log, re.M))
 

@@ -7,7 +7,7 @@ import tempfile
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PROJECT = """cmake_minimum_required(VERSION 3.25)
+PROJECT = """cmake_minimum_required(VERSION 4.4)
 project(small NONE)
 enable_testing()
 foreach(folder admin plugins deploy tests)
@@ -27,7 +27,7 @@ class RunnerTest(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         for name in ("deploy/dependencies.sh", "deploy/supported.sh", "tests/clients/build.sh",
-                     "tests/process.sh"):
+                     "tests/process.sh", "tests/venv.sh"):
             self.script(name, "true")
         self.script("deploy/toolchain.sh", 'echo "$PATH"')
         for name in ("tests/run.sh", "tests/report.py", "CMakePresets.json"):
