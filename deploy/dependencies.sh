@@ -29,16 +29,12 @@ build_packages=(make pkg-config "${libraries[@]}"
     openssl mosquitto-clients curl ca-certificates tzdata)
 command -v python3 >/dev/null || build_packages+=(python3) # for the quickstart's demo
 package_packages=(dpkg-dev file)
-test_packages=(ninja-build ccache lld-22 libcriterion-dev libjwt-dev procps python3-jsonschema
-    python3-paho-mqtt python3-requests)
+test_packages=(ninja-build ccache lld-22 libcriterion-dev libjwt-dev procps)
 command -v gcc >/dev/null || test_packages+=(gcc) # for the manual's commands
-ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml shellcheck systemd
-    btrfs-progs
-    systemd-container man-db valgrind python3-psycopg python3-pip python3-venv libpaho-mqtt-dev
-    node-mqtt libmqtt-client-java
-    golang-github-eclipse-paho.mqtt.golang-dev chromium chromium-driver python3-selenium clang-22
-    libclang-rt-22-dev llvm-22 clang-format-22 clang-tidy-22 kcat restic flake8 mypy eslint
-    python3-dev lintian)
+ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs btrfs-progs mount systemd
+    systemd-container man-db valgrind chromium chromium-driver kcat restic shellcheck lintian
+    clang-22 libclang-rt-22-dev llvm-22 clang-format-22 clang-tidy-22 libpaho-mqtt-dev
+    python3-paho-mqtt node-mqtt libmqtt-client-java golang-github-eclipse-paho.mqtt.golang-dev)
 ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb memcached)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Writes the fixtures that a release still lacks, with that release. See fixtures/README.md."""
 import argparse
 import functools
