@@ -22,11 +22,21 @@ string(JOIN ", " CPACK_DEBIAN_PACKAGE_DEPENDS
   # Names such as US/Eastern. Debian 12 has them in tzdata; its libc identifies it.
   "tzdata-legacy | libc6 (<< 2.37)")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "mosquitto-clients, libpq5, librdkafka1")
-set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
-foreach(file conffiles preinst postinst prerm postrm)
-  list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
-    ${CMAKE_CURRENT_SOURCE_DIR}/debian/${file})
-endforeach()
+
+# The modes must not depend on the umask of the checkout. CPack's own "strict permission" would
+# make the file "triggers" executable.
+function(control_files)
+  cmake_parse_arguments(PARSE_ARGV 0 arg "" "" "FILES;MODE")
+  foreach(file ${arg_FILES})
+    configure_file(debian/${file} debian/${file} COPYONLY FILE_PERMISSIONS ${arg_MODE})
+    list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/debian/${file})
+  endforeach()
+  return(PROPAGATE CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA)
+endfunction()
+set(readable OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
+control_files(FILES conffiles triggers MODE ${readable})
+control_files(FILES preinst postinst prerm postrm
+  MODE ${readable} OWNER_EXECUTE GROUP_EXECUTE WORLD_EXECUTE)
 
 install(FILES debian/copyright DESTINATION ${CMAKE_INSTALL_DOCDIR})
 set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/finish.cmake)

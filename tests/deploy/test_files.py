@@ -174,6 +174,15 @@ class PackageTest(Files):
                       self.succeeds("ldd", self.root / "usr/sbin/avocetd"))
         self.assertIn("libc6", depends)
 
+    def test_it_needs_nothing_from_the_directory_of_the_compiler(self):
+        for path in (self.root / "usr/sbin/avocetd", self.root / "usr/bin/avocetctl",
+                     *self.root.glob("usr/lib/avocet/*")):
+            with self.subTest(path.name):
+                dynamic = self.succeeds("readelf", "--dynamic", path)
+                self.assertIn(re.findall(r"PATH\).*\[(.*)]", dynamic),
+                              ([], ["$ORIGIN/../lib/avocet"]))
+                self.assertNotRegex(dynamic, r"NEEDED.*\[(/|libgcc_s|libatomic|libssp|libstdc)")
+
     def test_it_only_suggests_the_libraries_of_sinks(self):
         fields = dict(re.findall(r"^(\w+): (.*)$", self.text("DEBIAN/control"), re.M))
         self.assertNotRegex(fields["Depends"], "libpq|librdkafka")
