@@ -12,6 +12,8 @@
 #   AVOCET_ARCHIVE_DIR     where the archives and the roots go. Default: build/archive
 #   AVOCET_DEBIAN_MIRROR   a server with /debian and /debian-security. Default: Debian's own
 #   http_proxy             a proxy for that server
+#   PIP_INDEX_URL          the Python package index that CMake comes from. Default: pip's own
+#   https_proxy            a proxy for that index
 set -euo pipefail
 
 if [ "$(uname -s)" != Linux ]; then
@@ -22,6 +24,7 @@ fi
 steps=$(cd "$(dirname "$0")/archive" && pwd)
 home=$(realpath -m "${AVOCET_ARCHIVE_DIR:-$steps/../../build/archive}")
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+local_cas=/usr/local/share/ca-certificates
 PATH=$PATH:/usr/sbin:/sbin
 
 say() { printf 'archive: %s\n' "$*"; }
@@ -92,6 +95,8 @@ build() {
     local target=$1 root=$home/root-$1 file
     local inside=("$steps/enter.sh" "$root" env -C /src/deploy/archive)
     [ -d "$root" ] || create_root "$root"
+    # A network whose proxy has its own CA needs that CA for pip.
+    [ ! -d $local_cas ] || cp -rL --parents $local_cas "$root"
     step "$target: installing Debian's packages" "${inside[@]}" ./packages.sh "$target" \
         "$configured_mirror"
     step "$target: rebuilding libraries" "${inside[@]}" ./libraries.sh "$target"
@@ -114,8 +119,8 @@ mkdir -p "$home"
 if [ "$(id -u)" -ne 0 ]; then
     command -v sudo >/dev/null || die "the build needs chroot; run this command as root"
     export AVOCET_ARCHIVE_DIR=$home
-    exec sudo --preserve-env=AVOCET_ARCHIVE_DIR,AVOCET_DEBIAN_MIRROR,http_proxy,https_proxy \
-        "$steps.sh" "$@"
+    exec sudo --preserve-env=AVOCET_ARCHIVE_DIR,AVOCET_DEBIAN_MIRROR,PIP_INDEX_URL \
+        --preserve-env=http_proxy,https_proxy "$steps.sh" "$@"
 fi
 
 umask 022

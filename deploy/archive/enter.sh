@@ -18,7 +18,8 @@ done
 
 # The caller's compiler flags and search paths must not reach the build.
 for name in $(compgen -e); do
-    [[ $name == *_proxy ]] || export -n "${name?}"
+    [[ $name == *_proxy || $name == PIP_INDEX_URL ]] || export -n "${name?}"
 done
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
+PATH=$(chroot "$root" /src/deploy/toolchain.sh path)
 chroot "$root" "${@:2}"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# packages.sh ARCHITECTURE MIRROR: installs or updates the compiler and the libraries in the root.
+# packages.sh ARCHITECTURE MIRROR: installs or updates the compilers and the libraries in the root.
+# Debian's GCC compiles only the libraries that are rebuilt.
 set -euo pipefail
 target=$1
 mirror=$2
@@ -10,7 +11,7 @@ for type in deb deb-src; do
     echo "$type $mirror/debian-security bookworm-security main"
 done >/etc/apt/sources.list
 
-packages=(autoconf automake ca-certificates cmake dpkg-dev libtool make ninja-build patchelf
+packages=(autoconf automake ca-certificates dpkg-dev libtool make ninja-build patchelf
     "pkgconf:$target" "mosquitto-clients:$target")
 for library in $(../dependencies.sh list-libraries); do
     packages+=("$library:$target")
@@ -26,4 +27,6 @@ apt=(apt-get --yes --no-install-recommends -o Acquire::Retries=3 -o Acquire::Lan
 dpkg --configure --pending || "${apt[@]}" install --fix-broken # after an interruption
 "${apt[@]}" dist-upgrade
 "${apt[@]}" install gcc "${packages[@]}"
+update-ca-certificates
+../toolchain.sh install
 "${apt[@]}" clean
