@@ -39,7 +39,7 @@ find_engine() {
     for engine in docker podman; do
         command -v $engine >/dev/null && engine_answers && return
     done
-    die "outside Debian 12 or 13 and Ubuntu 24.04, this command runs in a container. $advice, and repeat the command. On Linux, deploy/archive.sh can instead build a portable archive $1; see docs/guides/archive.md"
+    die "outside Debian 12 or 13, and Ubuntu 24.04 with GCC 16 or Clang 22, this command runs in a container. $advice, and repeat the command. On Linux, deploy/archive.sh can instead build a portable archive $1; see docs/guides/archive.md"
 }
 
 # Prints "true", "false", or nothing if there is no container.
@@ -183,7 +183,10 @@ tests() {
     second | deep) die "the $1 tier mounts file systems and creates namespaces, which this container forbids; run it on Debian" ;;
     esac
     find_engine "with the quickstart, but without the tests"
-    name=avocet-tests-$(checksum "$root")
+    # A container keeps its image, so another Dockerfile needs another container.
+    name=avocet-tests-$(checksum "$root $(cat "$root/deploy/docker/tests/Dockerfile")")
+    image=localhost/avocet-tests
+    [ -n "$(running)" ] || $engine build --tag $image "$root/deploy/docker/tests" >&2
     trap '$engine stop "$name" >/dev/null' EXIT
     trap 'exit 130' INT TERM
     create_container

@@ -13,17 +13,17 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     container:
-      image: debian:12
+      image: python:3.15-bookworm
       # The tests make network namespaces and mount small file systems.
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests build the last release
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v4
+      - uses: ./.github/actions/runtimes
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/ccache
           key: ccache-${{ github.sha }}

@@ -24,13 +24,12 @@ jobs:
           - containers
           - tsan
     container:
-      image: debian:12
+      image: python:3.15-bookworm
       # The tests make network namespaces and mount small file systems.
       # Podman limits the memory of its containers through the host's cgroups.
       options: --privileged --init ${{ matrix.stages == 'containers' && '--cgroupns=host' || '' }}
     steps:
-      - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests build the last release
           persist-credentials: false
@@ -41,8 +40,9 @@ jobs:
           micromamba create --yes --prefix "$PWD/build/kubernetes" --channel conda-forge
           kubernetes-helm kubernetes-client kubernetes-server etcd
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/runtimes
       - run: PATH=$PATH:$PWD/build/kubernetes/bin bash tests/run.sh deep ${{ matrix.stages }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: ${{ matrix.stages }}

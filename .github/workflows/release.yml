@@ -12,11 +12,11 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: deploy/release.sh chart image
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: image
           path: build/dist/*/files
@@ -26,20 +26,20 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
-      image: debian:12
+      image: python:3.15-bookworm
       options: --privileged --init # the archives' build mounts file systems
     steps:
-      - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/download-artifact@v4
+      - uses: ./.github/actions/runtimes
+      - uses: actions/download-artifact@v8
         with:
           name: image
           path: build/dist
       - run: deploy/release.sh package archives sources libraries manifest trial
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/dist/*/files
@@ -50,7 +50,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: gh release create "$GITHUB_REF_NAME" --draft --notes "See CHANGELOG.md." ./*/files/*
@@ -67,7 +67,7 @@ jobs:
     permissions:
       packages: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: image
       - name: Push the image, and a chart that names it

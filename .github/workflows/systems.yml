@@ -14,9 +14,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {name: Debian 13, runner: ubuntu-24.04, image: "debian:13"}
-          - {name: Ubuntu 24.04, runner: ubuntu-24.04}
-          - {name: Debian 13 on arm64, runner: ubuntu-24.04-arm, image: "debian:13"}
+          - {name: Debian 13, runner: ubuntu-24.04, image: "python:3.15-trixie"}
+          - {name: Debian 13 on arm64, runner: ubuntu-24.04-arm, image: "python:3.15-trixie"}
           - {name: Docker, runner: ubuntu-24.04}
           - {name: Podman, runner: ubuntu-24.04}
     name: ${{ matrix.name }}
@@ -26,7 +25,7 @@ jobs:
       options: --init
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # Without apt, both commands use a container, as on macOS.
@@ -41,6 +40,10 @@ jobs:
           eval "$(deploy/quickstart.sh env)"
           avocetctl cluster status
           deploy/quickstart.sh stop
+      - if: matrix.image
+        uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: tests/run.sh
 
   # These runners have no container engine, so both commands must ask for one.
@@ -48,7 +51,7 @@ jobs:
     runs-on: macos-latest
     timeout-minutes: 5
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: /bin/bash deploy/quickstart.sh 2>&1 | grep 'Install Docker or Podman'

@@ -3,6 +3,7 @@
 # It needs root, and helm or micromamba.
 #
 #   debian:13, debian:13-slim    made by debootstrap, in place of the official images
+#   python, node                 this machine's, under the names in deploy/docker/tests/Dockerfile
 #   haproxy                      Debian's package, under the name in compose.yaml
 #   avocet:tested                deploy/docker/Dockerfile, from a copy of the working tree
 #   avocet:previous              the same with the programs of the previous release
@@ -79,6 +80,26 @@ END
     build "$(grep -o "$library/haproxy:.*" deploy/docker/compose.yaml)" "$home/haproxy"
 }
 
+# Debian's python3 brings the libraries of Python's modules, and gcc those of Node.js.
+build_runtimes() {
+    local context=$home/runtimes node name
+    node=$(node --print process.execPath)
+    rm -rf "$context"
+    mkdir -p "$context/local/lib/node_modules"
+    cp -a "$(python3 -c 'import sys; print(sys.base_prefix)')"/{bin,lib} "$context/local"
+    cp -a "$node" "${node%/*}"/{npm,npx} "$context/local/bin"
+    cp -a "${node%/*}/../lib/node_modules/npm" "$context/local/lib/node_modules"
+    cat >"$context/Dockerfile" <<END
+FROM debian:13
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates gcc python3
+COPY local /usr/local
+RUN ldconfig && python3 --version && node --version
+END
+    grep -o "$library/[^ ]*" deploy/docker/tests/Dockerfile | while read -r name; do
+        build "$name" "$context"
+    done
+}
+
 # The tests run the manual's commands in this copy, which also gets the files that they create.
 copy_checkout() {
     rm -rf "$home/checkout"
@@ -107,6 +128,7 @@ install_tools
 podman image exists $library/debian:13 || import_debian
 podman tag $library/debian:13 $library/debian:13-slim
 build_haproxy
+build_runtimes
 copy_checkout
 dockerfile=$home/checkout/deploy/docker/Dockerfile
 build avocet:tested "$home/checkout" --file "$dockerfile"

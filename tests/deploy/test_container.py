@@ -37,6 +37,7 @@ class ContainerTest(unittest.TestCase):
         for script in (*ROOT.glob("deploy/*.sh"), ROOT / "tests/run.sh"):
             (self.checkout / script.parent.name).mkdir(parents=True, exist_ok=True)
             shutil.copy(script, self.checkout / script.parent.name)
+        shutil.copytree(ROOT / "deploy/docker/tests", self.checkout / "deploy/docker/tests")
         (self.box / "src/build").mkdir(parents=True)
         (self.box / "src/build/release").symlink_to(BUILD)
         (self.box / "bin").mkdir()
@@ -73,6 +74,8 @@ class ContainerTest(unittest.TestCase):
         self.assertIn("-e http_proxy", (self.box / "calls").read_text())
         self.assertEqual((self.box / "running").read_text(), "false\n")
         self.assertNotIn("network", (self.box / "calls").read_text())
+        self.assertRegex((self.box / "calls").read_text(),
+                         r"build --tag (\S+) .*/deploy/docker/tests\n(.*\n)*create .* \1 sleep")
         self.assertIn("run it on Debian", self.shell("tests/run.sh deep", 1))
 
     @unittest.skipUnless(os.geteuid() == 0 and shutil.which("ip"), "needs root and iproute2")
