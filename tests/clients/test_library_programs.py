@@ -17,6 +17,7 @@ import system_modules  # noqa: F401
 import harness
 import mqtt
 import tier
+from certificates import Certificates
 from testlib import libraries
 from testlib.library_case import NODE, PATIENCE_S, LibraryCase
 
@@ -86,6 +87,25 @@ class NodeTest(ProgramCase):
               await client.close();
             });
             """, CLIENTS / "node", self.url)
+
+    def test_a_worker_trusts_the_default_cas_of_the_application(self):
+        certificates = Certificates(self.folder, Certificates.EC)
+        port, = harness.free_ports(1)
+        self.enterContext(harness.Cluster(1, options=[
+            f"listener {port} 127.0.0.1", *certificates.listener()]))
+        libraries.build_for_node()
+        program = """
+            const [library, url] = process.argv.slice(1);
+            require('tls').setDefaultCACertificates([require('fs').readFileSync('ca.pem', 'utf8')]);
+            require(library).connect(url, { onError() {} }).then(async (client) => {
+              await client.work('jobs', (job) => client.close(console.log(job.data)));
+              await client.enqueue('jobs', 'done');
+            });
+            """
+        output = subprocess.check_output(
+            ["node", "-e", program, CLIENTS / "node", f"mqtts://localhost:{port}"],
+            cwd=self.folder, text=True, stderr=subprocess.STDOUT, timeout=PATIENCE_S)
+        self.assertEqual(output, "done\n")
 
     def test_messages_that_arrive_with_the_connack_are_neither_misread_nor_acknowledged(self):
         self.node, = self.enterContext(harness.Cluster(1, options=[
@@ -370,7 +390,6 @@ class PythonTest(ProgramCase):
 
     @tier.deep_only
     def test_a_failure_during_a_close_at_exit_is_logged_without_a_new_thread(self):
-        """Python 3.12 starts no thread in a function of atexit."""
         self.group(max_deliveries=1)
         process = self.start("""
             import atexit, threading, time
@@ -381,7 +400,7 @@ class PythonTest(ProgramCase):
                     await asyncio.sleep(0.01)
                 raise ValueError("too late")
             def refuse(thread):
-                raise RuntimeError("can't create new thread at interpreter shutdown")
+                raise RuntimeError("can't start new thread")
             @atexit.register
             def close():
                 threading.Thread.start = refuse

@@ -1,12 +1,13 @@
-"""How the Python library reads a `Job[T]`. It needs no broker, and also runs on Python 3.10."""
+"""How the Python library reads a `Job[T]`. It needs no broker."""
 import dataclasses
 import enum
+import functools
 import sys
 import typing
 import unittest
 from datetime import datetime, time, timezone
 from decimal import Decimal
-from typing import Any, Literal, NewType
+from typing import Any, Literal, NewType, TypeAliasType
 from unittest import mock
 
 import system_modules  # noqa: F401
@@ -14,11 +15,10 @@ from testlib import libraries
 
 sys.path.insert(0, str(libraries.ROOT / "clients/python"))
 from avocet_client import Job, PermanentError  # noqa: E402
+from avocet_client._typed import handler_data_type, unreadable_fields  # noqa: E402
 
-try:  # what the `type` statement of Python 3.12 creates
-    from typing_extensions import TypeAliasType
-except ImportError:
-    TypeAliasType = getattr(typing, "TypeAliasType", None)
+if typing.TYPE_CHECKING:
+    from sqlalchemy.orm import Session
 
 State = enum.Enum("State", {"OPEN": "open", "PAID": "paid"})
 
@@ -141,7 +141,6 @@ class UnionTest(unittest.TestCase):
         self.check(Sum, Product, term)
 
 
-@unittest.skipUnless(TypeAliasType, "it needs Python 3.12 or typing_extensions")
 class AliasTest(unittest.TestCase):
     def test_an_alias_of_classes(self):
         event, other = TypeAliasType("Event", Closed | Paid), record("Other", id=int, to=str)
@@ -165,6 +164,36 @@ class AliasTest(unittest.TestCase):
     def test_other_aliases_keep_the_json_value(self):
         for kind in datetime, int | list[int], list[typing.ForwardRef("Unknown")]:
             self.assertEqual(read(TypeAliasType("Other", kind), "2027-01-02"), "2027-01-02")
+
+
+class DeferredAnnotationTest(unittest.TestCase):
+    """Without quotes, an annotation can name a class that only a type checker imports."""
+
+    def test_the_other_annotations_of_a_handler_do_not_matter(self):
+        def single(job: Job[Paid], session: Session | None = None) -> Session: ...
+        def batch(jobs: list[Job[Paid]]) -> Session: ...
+
+        for handler in single, batch, functools.partial(single, session=None):
+            self.assertIs(handler_data_type(handler), Paid)
+
+    def test_an_unknown_data_type_is_reported(self):
+        def handle(job: Job[Session]): ...
+
+        self.assertRaisesRegex(NameError, "Session", handler_data_type, handle)
+
+    def test_the_other_fields_of_a_dataclass_are_converted(self):
+        @dataclasses.dataclass
+        class Order:
+            paid: list[Paid]
+            session: Session | None
+
+        self.assertEqual(read(Order, Order([PAID], "s")), Order([PAID], "s"))
+        self.assertEqual(list(unreadable_fields(Order)), ["Order.session"])
+
+    def test_a_class_that_is_imported_lazily(self):
+        scope = {"Job": Job}
+        exec("lazy from uuid import UUID\ndef handle(job: Job[UUID]): ...", scope)
+        self.assertEqual(handler_data_type(scope["handle"]).__name__, "UUID")
 
 
 class ValueTest(unittest.TestCase):

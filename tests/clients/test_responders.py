@@ -53,8 +53,8 @@ class ResponderTest(unittest.TestCase):
             properties.CorrelationData = command.properties.CorrelationData
             client.publish(command.properties.ResponseTopic, command.payload, properties=properties)
 
-        version = [paho.CallbackAPIVersion.VERSION2] if hasattr(paho, "CallbackAPIVersion") else []
-        device, subscribed = paho.Client(*version, protocol=paho.MQTTv5), threading.Event()
+        device = paho.Client(paho.CallbackAPIVersion.VERSION2, protocol=paho.MQTTv5)
+        subscribed = threading.Event()
         device.on_message, device.on_subscribe = answer, lambda *_: subscribed.set()
         device.on_connect = lambda *_: device.subscribe("paho/#")
         device.connect(self.far.host, self.far.mqtt)

@@ -17,8 +17,7 @@ from testlib import jvm, postgres
 from testlib.library_case import PATIENCE_S, wait_until
 
 BUILT = shutil.ignore_patterns("target", "build", "__pycache__", "*.egg-info")
-PAHO_VERSIONS = "1.6.1", "2.0.0", "2.1.0", "2.2.0"  # each that pyproject.toml allows
-SPRING_BOOT_3 = "3.5.7"
+SPRING_BOOT_3 = "3.5.16"
 
 
 @tier.deep_only
@@ -28,18 +27,13 @@ class PythonTest(ProgramCase):
         for words in ["init"], ["add", "."], ["commit", "--message", "test"]:
             self.run_here("git", "-C", "avocet", "-c", "user.name=test", "-c",
                           "user.email=test@example.org", *words)
-        self.run_here(os.environ.get("LIBRARY_PYTHON", sys.executable), "-m", "venv", "v")
+        self.run_here(sys.executable, "-m", "venv", "v")
         self.run_here("v/bin/pip", "install", "pytest==9.2.0", "httpx==0.29.0",
                       f"git+file://{self.folder}/avocet#subdirectory=clients/python")
         shutil.rmtree(self.folder / "avocet")
         self.check_example("python", ["v/bin/python", "-u"], "shop.py")
         (self.folder / "test_shop.py").write_text(testing_example("python"))
-        for version in PAHO_VERSIONS:
-            self.run_here("v/bin/pip", "install", "paho-mqtt==" + version)
-            self.run_here("v/bin/pytest", "test_shop.py")
-            self.run_here("env", f"LIBRARY_PYTHON={self.folder}/v/bin/python", sys.executable,
-                          jvm.ROOT / "tests/clients/test_library_calls.py",
-                          "PythonTest.test_tls_and_logins", "PythonTest.test_a_hung_node_is_left")
+        self.run_here("v/bin/pytest", "test_shop.py")
 
 
 @tier.deep_only

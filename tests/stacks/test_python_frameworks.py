@@ -1,4 +1,4 @@
-"""clients/python on Paho 2, in Django, Gunicorn with gevent, uWSGI and FastAPI."""
+"""clients/python in Django, Gunicorn with gevent, uWSGI and FastAPI."""
 import concurrent.futures
 import os
 import socket

@@ -19,7 +19,7 @@ def command(program):
     if program.suffix == ".js":
         build_for_node()
         return ["node", program]
-    return [os.environ.get("LIBRARY_PYTHON", sys.executable), program]
+    return [sys.executable, program]
 
 
 def start(program, *arguments, **options):

@@ -12,7 +12,7 @@ import time
 from collections.abc import AsyncIterable, Callable, Coroutine, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
-from typing import Any, Concatenate, ParamSpec, TypeVar, cast
+from typing import Any, Concatenate, Self, cast
 from urllib.parse import unquote, urlsplit
 
 from ._batch import Batch, EnqueueItem, ScheduleItem
@@ -25,9 +25,6 @@ from ._sets import FollowUp, Producer, SetItem, SetOutcome, job_set
 from ._values import Decoder, Duration, Encoder, encode_json, integer, milliseconds
 from ._worker import Consumer
 
-P = ParamSpec("P")
-T = TypeVar("T")
-Self = TypeVar("Self", bound="_Base")
 
 SIGNAL_CHECK_S = 0.1  # a signal that another thread receives does not end a wait
 
@@ -168,17 +165,17 @@ class _Base:
         return core.closed
 
 
-def _returning(kind: Callable[[Consumer], T],
-               call: Callable[Concatenate[Core, P], Coroutine[Any, Any, Consumer]]
-               ) -> Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]:
+def _returning[**P, T](kind: Callable[[Consumer], T],
+                       call: Callable[Concatenate[Core, P], Coroutine[Any, Any, Consumer]]
+                       ) -> Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]:
     async def method(core: Core, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return kind(await call(core, *args, **kwargs))
     functools.update_wrapper(method, call)
     return method
 
 
-def _blocking(call: Callable[Concatenate[Core, P], Operation[T]]
-              ) -> Callable[Concatenate[_Base, P], T]:
+def _blocking[**P, T](call: Callable[Concatenate[Core, P], Operation[T]]
+                      ) -> Callable[Concatenate[_Base, P], T]:
     def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
         core = self._open(again=call.__name__ == "connect")
         return core.run(call(core, *args, **kwargs))
@@ -186,8 +183,8 @@ def _blocking(call: Callable[Concatenate[Core, P], Operation[T]]
     return method
 
 
-def _awaitable(call: Callable[Concatenate[Core, P], Operation[T]]
-               ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
+def _awaitable[**P, T](call: Callable[Concatenate[Core, P], Operation[T]]
+                       ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
     async def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
         core = self._open(again=call.__name__ == "connect")
         operation = call(core, *args, **kwargs)
@@ -253,7 +250,7 @@ class Client(_Base):
         if closed := self._start_closing():
             closed.result()
 
-    def __enter__(self: Self) -> Self:
+    def __enter__(self) -> Self:
         self._open(again=True)
         return self
 
@@ -307,7 +304,7 @@ class AsyncClient(_Base):
         if closed := self._start_closing():
             await asyncio.wrap_future(closed)
 
-    async def __aenter__(self: Self) -> Self:
+    async def __aenter__(self) -> Self:
         self._open(again=True)
         return self
 

@@ -1,7 +1,7 @@
 """One MQTT connection, and all that depends on Paho. Owner: the network thread.
 
 Paho connects, and encodes all but PUBLISH. Its own I/O is not used: that takes four system calls
-for a message, and in version 1.6 it has no manual acknowledgement and hides a PUBACK's content.
+for a message.
 """
 import asyncio
 import os
@@ -13,14 +13,16 @@ from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
-from typing import Any
+from typing import Any, cast
 
 import paho.mqtt.client as paho
+from paho.mqtt.enums import CallbackAPIVersion
+from paho.mqtt.exception import MalformedPacket
 from paho.mqtt.packettypes import PacketTypes
-from paho.mqtt.properties import MalformedPacket, Properties, VariableByteIntegers
+from paho.mqtt.properties import Properties, VariableByteIntegers
 
 from ._dialer import CONNECT_TIMEOUT_S, Dialer
-from ._threads import Pool, resolve, within
+from ._threads import Pool, resolve
 from .errors import RefusedError, UnavailableError, UnknownOutcomeError
 
 NO_MATCH, FAILURE, TOPIC_INVALID, TOO_LARGE, QUOTA, KICKED = 0x10, 0x80, 0x90, 0x95, 0x97, 0x98
@@ -82,7 +84,7 @@ class Message:
     def size(self) -> int:
         """An upper bound of the size of its PUBLISH packet. From its first use on, it is fixed."""
         if not self._size:
-            packed = EXPIRY + self.expiry_s.to_bytes(4, "big") if self.expiry_s else b""
+            packed = EXPIRY + self.expiry_s.to_bytes(4) if self.expiry_s else b""
             if self.keep_s:
                 packed += _pack_name("retained-expiry") + _pack_string(str(self.keep_s))
             self.packed_properties = _pack_properties(self.properties, self.correlation, packed)
@@ -137,7 +139,7 @@ class _UserProperties:
 
 def _pack_string(text: str) -> bytes:
     data = text.encode()
-    return len(data).to_bytes(2, "big") + data
+    return len(data).to_bytes(2) + data
 
 
 @lru_cache(maxsize=64)
@@ -156,14 +158,14 @@ def _pack_properties(pairs: dict[str, str], correlation: bytes | None = None,
     data = b"".join([_pack_name(name) + _pack_string(value) for name, value in pairs.items()])
     data += packed
     if correlation is not None:
-        data += bytes((CORRELATION_DATA,)) + len(correlation).to_bytes(2, "big") + correlation
+        data += bytes((CORRELATION_DATA,)) + len(correlation).to_bytes(2) + correlation
     return _pack_length(len(data)) + data
 
 
 def _pack_publish(packet_id: int, message: Message) -> bytes:
     """At QoS 1. Paho needs several times as long."""
     assert message.packed_properties
-    head = _pack_string(message.topic) + packet_id.to_bytes(2, "big") + message.packed_properties
+    head = _pack_string(message.topic) + packet_id.to_bytes(2) + message.packed_properties
     return b"".join((RETAINED_QOS_1 if message.keep_s else PUBLISH_QOS_1,
                      _pack_length(len(head) + len(message.payload)), head, message.payload))
 
@@ -231,11 +233,9 @@ class Connection:
         self._awaited: set[asyncio.Future[Answer | None]] = set()
         self._handshake_over = asyncio.Event()
         self._unanswered_pings = 0
-        versions = getattr(paho, "CallbackAPIVersion", None)
-        self._paho: Any = paho.Client(
-            client_id=f"{socket.gethostname()}-{os.getpid()}-{uuid.uuid4().hex[:12]}",
-            protocol=paho.MQTTv5,
-            **({"callback_api_version": versions.VERSION2} if versions else {}))
+        self._paho = cast(Any, paho.Client(  # for its private members
+            CallbackAPIVersion.VERSION2, protocol=paho.MQTTv5,
+            client_id=f"{socket.gethostname()}-{os.getpid()}-{uuid.uuid4().hex[:12]}"))
         self._paho._packet_queue = lambda command, packet, *_, **__: self._output.extend(packet)
 
     async def open(self, address: Address, keep_alive_s: int, pool: Pool, dialer: Dialer) -> None:
@@ -244,7 +244,7 @@ class Connection:
         if address.tls:
             self._paho.tls_set_context(address.tls)
         self._paho.username_pw_set(address.username, address.password)
-        await within(CONNECT_TIMEOUT_S, self._connect(address, keep_alive_s, pool))
+        await asyncio.wait_for(self._connect(address, keep_alive_s, pool), CONNECT_TIMEOUT_S)
         if self.error:
             raise self.error
         self._loop.call_later(PING_INTERVAL_S, self._ping)
@@ -452,19 +452,19 @@ class Connection:
         self._handshake_over.set()
 
     def _receive_message(self, body: bytes, has_id: bool) -> None:
-        topic_end = 2 + int.from_bytes(body[:2], "big")
+        topic_end = 2 + int.from_bytes(body[:2])
         id_end = topic_end + (2 if has_id else 0)
         properties, payload = _unpack(PacketTypes.PUBLISH, body[id_end:])
         pairs = list(properties.get("UserProperty", ()))
         # Only the last property can be the broker's. Others of this name are the publisher's.
         limit = int(pairs.pop()[1]) if has_id and pairs and pairs[-1][0] == MAX_DELIVERIES else None
         self.on_message(Message(body[2:topic_end].decode(), payload, dict(pairs),
-                                int.from_bytes(body[topic_end:id_end], "big"), limit,
+                                int.from_bytes(body[topic_end:id_end]), limit,
                                 properties.get(RESPONSE_TOPIC), properties.get(CORRELATION_DATA),
                                 0, "SubscriptionIdentifier" in properties))
 
     def _resolve(self, packet_id: bytes, answer: Answer) -> None:
-        request = self._sent.pop(int.from_bytes(packet_id, "big"))
+        request = self._sent.pop(int.from_bytes(packet_id))
         request.message.open_tries -= 1
         request.answered(answer)
         if self._unsent:

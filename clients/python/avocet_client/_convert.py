@@ -10,12 +10,12 @@ from types import NoneType
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from ._typed import UNIONS, field_types, has_decimal, unalias, union_members
+from ._typed import field_types, has_decimal, unalias, union_members
 from ._unions import MAPPINGS, SEQUENCES, Ranking, matching_literals
 from ._values import Decoder
 
-_TIME = re.compile(r"(?P<start>(?:[\d-]{10}.)?\d\d:\d\d(?::\d\d)?)(?:[.,](?P<fraction>\d+))?"
-                   r"(?:(?P<hours>[+-]\d\d)(?::?(?P<minutes>\d\d))?(?:\[[^]]+])?)?")
+# Java appends the name of the time zone to the offset: 19:20:12+01:00[Europe/Paris].
+_ZONE_NAME = re.compile(r"(:[\d:.,]+[Z+-][\d:]*)\[[^]]+]$")
 
 
 def read(payload: bytes, kind: Any, decode: Decoder) -> Any:
@@ -31,20 +31,10 @@ def read(payload: bytes, kind: Any, decode: Decoder) -> Any:
     return converter.convert(json.loads(payload, parse_float=parse_float), kind)
 
 
-def _normalize_time(text: str) -> str:
-    """Python 3.10 reads only what it writes: 3 or 6 decimal places, and an offset as +HH:MM."""
-    text = text.replace("Z", "+00:00")
-    if not (parts := _TIME.fullmatch(text)):
-        return text
-    start, fraction, hours, minutes = parts.groups()
-    return "".join([start, f".{fraction[:6]:0<6}" if fraction else "",
-                    f"{hours}:{minutes or '00'}" if hours else ""])
-
-
 def _declares_text(kind: Any, value: Any) -> bool:
     """Whether the value consists of strings, and the type asks for them as they are."""
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
-    if origin in UNIONS:
+    if origin is typing.Union:
         return any(_declares_text(member, value) for member in arguments)
     if origin in MAPPINGS and arguments and isinstance(value, dict):
         return all(_declares_text(arguments[-1], item) for item in value.values())
@@ -88,7 +78,7 @@ class _Converter:
         if (kind := unalias(kind)) is Any:
             return value
         if origin := typing.get_origin(kind):
-            if origin in UNIONS:
+            if origin is typing.Union:
                 return self._union(value, union_members(kind))
             return self._generic(value, origin, typing.get_args(kind))
         if not isinstance(kind, type) or kind in type(value).__mro__:
@@ -102,10 +92,10 @@ class _Converter:
                            if field.init and field.name in value.keys()})
         try:
             if issubclass(kind, (date, time)):
-                return kind.fromisoformat(_normalize_time(value))
+                return kind.fromisoformat(_ZONE_NAME.sub(r"\1", value))
             if issubclass(kind, (Decimal, UUID)):
                 return kind(self._digits[id(value)][0] if id(value) in self._digits else str(value))
-        except (ArithmeticError, AttributeError) as error:  # these name neither type nor value
+        except (ArithmeticError, TypeError) as error:  # these name neither type nor value
             raise ValueError(f"{value!r:.40} is not a valid {kind.__name__}") from error
         return self._enum_member(value, kind) if issubclass(kind, enum.Enum) else value
 

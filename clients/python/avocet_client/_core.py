@@ -17,7 +17,7 @@ from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
-from typing import Any, Generic, Literal, TypeVar, cast
+from typing import Any, Literal, cast
 
 from ._connection import NO_MATCH, RESULT_TOPIC, Answer, Message
 from ._failure import Backoff
@@ -43,7 +43,6 @@ ScheduleState = Literal["pending", TimeoutState]
 SettleState = Literal[Outcome, ScheduleState]
 # Calls are sent at once only while it is "connected". A "failed" client has had an internal error.
 ClientState = Literal["connecting", "refused", "connected", "closing", "closed", "failed"]
-T = TypeVar("T")
 
 UNIX_TIME_MIN = 42_949_670  # the broker reads a smaller number as a delay
 COLLECTIONS_CHECK_S = 0.02
@@ -60,7 +59,7 @@ class ClientStatus:
 
 
 @dataclass
-class Call(Generic[T]):
+class Call[T]:
     """A publishing call: what it sends, and how it reads the answer."""
     message: Message
     interpret: Callable[[Answer], T]
@@ -68,14 +67,14 @@ class Call(Generic[T]):
 
 
 @dataclass(slots=True)
-class Lookup(Generic[T]):
+class Lookup[T]:
     """A call of result(). It needs no task, because very many of them can wait."""
     topic: str
     wait_s: float
     interpret: Callable[[Message | None], T]
 
 
-Operation = Call[T] | Lookup[T] | Coroutine[Any, Any, T]
+type Operation[T] = Call[T] | Lookup[T] | Coroutine[Any, Any, T]
 
 
 def _accepted(answer: Answer) -> Outcome:
@@ -164,7 +163,7 @@ class Core:
         self._has_published = False  # since close() last checked
         self.closed_from: asyncio.AbstractEventLoop | None = None  # the loop that called close()
 
-    def run(self, call: Operation[T]) -> T:
+    def run[T](self, call: Operation[T]) -> T:
         """Runs one of the calls below, for any thread."""
         if not isinstance(call, (Call, Lookup)):
             with self._reporting_failure():
@@ -177,7 +176,7 @@ class Core:
             self.log.flush()
         return call.interpret(answer)
 
-    async def arun(self, call: Operation[T]) -> T:
+    async def arun[T](self, call: Operation[T]) -> T:
         loop = asyncio.get_running_loop()
         if not isinstance(call, (Call, Lookup)):
             with self._reporting_failure():
@@ -202,8 +201,8 @@ class Core:
             await self.log.aflush()
         return call.interpret(answer)
 
-    def _start(self, call: Call[T] | Lookup[T], done: Callable[[Any], None],
-               loop: asyncio.AbstractEventLoop | None) -> None:
+    def _start[T](self, call: Call[T] | Lookup[T], done: Callable[[Any], None],
+                  loop: asyncio.AbstractEventLoop | None) -> None:
         if isinstance(call, Call):
             self.send(call.message, done, loop)
             return
@@ -264,7 +263,7 @@ class Core:
     def _begin_close(self) -> None:
         self._close_task = spawn(self._close())
 
-    def _reply(self, replies: Mailbox, outcome: asyncio.Future[T], value: T) -> None:
+    def _reply[T](self, replies: Mailbox, outcome: asyncio.Future[T], value: T) -> None:
         replies.post(None if self.failure else self._loop, resolve, outcome, value)
 
     def _warn(self, warning: str | None) -> bool:
@@ -285,8 +284,8 @@ class Core:
                 raise self._unavailable() from None
             raise
 
-    def _submit(self, call: Coroutine[Any, Any, T],
-                loop: asyncio.AbstractEventLoop | None) -> Future[T]:
+    def _submit[T](self, call: Coroutine[Any, Any, T],
+                   loop: asyncio.AbstractEventLoop | None) -> Future[T]:
         context = contextvars.Context()
         context.run(caller_loop.set, loop)
         context.run(caller_context.set, contextvars.copy_context())

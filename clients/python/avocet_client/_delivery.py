@@ -3,7 +3,7 @@ import asyncio
 import contextlib
 import logging
 from concurrent.futures import Future
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from ._connection import (FAILURE, NO_MATCH, OVERHEAD_BYTES, QUOTA, RESULT_TOPIC, TOO_LARGE, Answer,
                           Connection, Message)
@@ -13,7 +13,7 @@ from ._link import Settings
 from ._values import BROKER_PROPERTIES, check_topic
 from .errors import AvocetError, UnavailableError, UnknownOutcomeError
 
-EPOCH = datetime.fromtimestamp(0, timezone.utc)
+EPOCH = datetime.fromtimestamp(0, UTC)
 RESULT_RETRY_S = 1
 
 # The job id and a mark of the message: a restored cluster uses job ids again.
@@ -65,7 +65,7 @@ class Delivery(Job):
         self.abandoned.set()
         self._notify()
 
-    def rebind(self, copy: "Delivery") -> bool:
+    def rebind(self, copy: Delivery) -> bool:
         """A handler also takes over a later attempt, unless a failure or an operator caused it."""
         is_retry = copy.attempt != self.bound_attempt and (
             self._has_failed or self.connection.was_kicked)

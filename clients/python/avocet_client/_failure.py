@@ -1,11 +1,10 @@
 """What a worker tells the broker about a failed job, by the error and the worker's retry policy."""
-import builtins
 import contextlib
 import inspect
 import random
 import traceback
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ._values import DAY_MS, Duration, integer, milliseconds, unbounded_milliseconds
 from .errors import PermanentError, RetryError
@@ -19,7 +18,6 @@ ERROR_LENGTH_MAX = 512
 CAUSES_MAX = 4
 FRAMES_MAX = 40
 FRAMES_MARK = "\n--- stack trace ---\n"
-EXCEPTION_GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())  # from Python 3.11 on
 
 
 class Failure(NamedTuple):
@@ -30,7 +28,7 @@ class Failure(NamedTuple):
 
 
 def _cause(error: BaseException) -> BaseException | None:
-    if isinstance(error, EXCEPTION_GROUP):
+    if isinstance(error, BaseExceptionGroup):
         first: BaseException = error.exceptions[0]
         return first
     if not isinstance(error, PermanentError):

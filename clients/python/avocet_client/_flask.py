@@ -43,7 +43,7 @@ class PlainValues:
     def __init__(self) -> None:
         self._large: dict[str, tuple[object, bool]] = {}  # by name, with whether it is plain
 
-    def give(self, own: "OwnContext") -> list[str]:
+    def give(self, own: OwnContext) -> list[str]:
         """Returns the names of the values that are left behind."""
         values = vars(own.parent.g).copy()
         large = {name: known for name, known in self._large.items() if values.get(name) is known[0]}

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-# What asyncio records for a system thread: its running loop and, from Python 3.14 on, its task.
+# What asyncio records for a system thread: its running loop and its task.
 _Running = tuple[asyncio.AbstractEventLoop | None, object]
 
 # For each greenlet that runs one of our loops: what to restore at its next switch.
@@ -24,9 +24,7 @@ class _Tracer:
 
 
 def _exchange_task(loop: asyncio.AbstractEventLoop | None, task: object) -> object:
-    if loop and sys.version_info >= (3, 14):
-        return getattr(asyncio.tasks, "_swap_current_task")(loop, task)
-    return None
+    return getattr(asyncio.tasks, "_swap_current_task")(loop, task) if loop else None
 
 
 def _exchange(running: _Running) -> _Running:

@@ -4,11 +4,9 @@ import contextlib
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextvars import Context, ContextVar
-from typing import TypeVar
 
 from . import _django, _flask, _sqlalchemy
 
-T = TypeVar("T")
 
 ADVICE = ("create or load connections and their objects in the handler, or pass "
           "share_connections=True if concurrent jobs can safely share them")
@@ -27,7 +25,7 @@ def _without_connections(context: Context) -> Context:
     return result
 
 
-def run_beside(context: Context, function: Callable[..., T], *arguments: object) -> T:
+def run_beside[T](context: Context, function: Callable[..., T], *arguments: object) -> T:
     """Runs a log handler or a backoff function with the values of a job or of a call.
 
     Their thread may be using its connections again. And in an app context that has ended, a new

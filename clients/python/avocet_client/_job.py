@@ -7,21 +7,14 @@ import threading
 from collections.abc import Awaitable
 from concurrent.futures import Future
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
+from functools import cached_property
+from typing import Any, NamedTuple, cast
 
 from ._convert import read
 from ._typed import data_type_of
 from ._values import (Decoder, Duration, Encoder, Properties, check_properties, check_topic,
                       encode_json, expiry_seconds, keep_seconds, to_payload)
 from .errors import AvocetError, PermanentError
-
-# With the default, a plain `Job` passes strict type checks. Before version 1.4, mypy does not know
-# defaults, and takes Job for a class without a parameter.
-if TYPE_CHECKING:
-    import typing_extensions
-    T = typing_extensions.TypeVar("T", default=Any)  # type: ignore[misc]
-else:
-    T = TypeVar("T")
 
 
 class Result(NamedTuple):
@@ -43,7 +36,7 @@ class Flag(threading.Event):
         return self.is_set()
 
 
-class Job(Generic[T]):  # type: ignore[misc]
+class Job[T = Any]:
     """One attempt at a job. A unit test can construct one, and read `result` afterwards.
 
     `id` is the same in every attempt. A message at QoS 0 has none, and is never retried.
@@ -77,36 +70,22 @@ class Job(Generic[T]):  # type: ignore[misc]
         self._is_result_unstorable = False  # so another attempt would only repeat the work
         self._running = True
         self._has_progress_failed = False
-        self._data: list[Any] = []  # has the data once it is decoded
         self._data_type: Any = None  # of the handler's annotation
         self._context: contextvars.Context | None = None  # for log records, from inside the hook
 
     def __repr__(self) -> str:
         return f"Job(id={self.id!r}, topic={self.topic!r}, attempt={self.attempt})"
 
-    @property  # before Python 3.12, cached_property has one lock for all jobs
-    def data(self) -> T:  # type: ignore[valid-type]
+    @cached_property
+    def data(self) -> T:
         """The decoded payload. Raises PermanentError if it cannot be decoded.
 
         In a `Job[Order]`, it is an Order, which can be a dataclass or a Pydantic model.
         """
-        if not self._data:
-            self._data.append(self._decoded())
-        return self._data[0]  # type: ignore[no-any-return]
-
-    @data.setter
-    def data(self, value: Any) -> None:
-        self._data = [value]
-
-    @data.deleter
-    def data(self) -> None:
-        self._data = []
-
-    def _decoded(self) -> Any:
         kind = self._data_type or data_type_of(getattr(self, "__orig_class__", None))
         is_json = self._decode is json.loads
         try:
-            return read(self.payload, kind, self._decode)
+            return cast(T, read(self.payload, kind, self._decode))
         except Exception as error:
             is_syntax = is_json and (kind is Any or isinstance(error, json.JSONDecodeError))
             failure = PermanentError("the payload is not valid JSON" if is_syntax

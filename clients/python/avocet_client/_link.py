@@ -13,7 +13,7 @@ from ._connection import Address, Connection
 from ._dialer import Dialer
 from ._handler import Hook
 from ._log import Log
-from ._threads import Pool, spawn, within
+from ._threads import Pool, spawn
 from ._values import Decoder, Encoder
 from .errors import AvocetError, RefusedError, UnavailableError
 
@@ -47,13 +47,7 @@ def _fetch(credentials: Credentials, loop: asyncio.AbstractEventLoop | None,
     """Runs the application's callback, on a pool's thread. Returns the login, or why it failed."""
     async def resolve(pending: Awaitable[object]) -> object:
         try:
-            return await within(timeout_s, guard(pending))
-        except TimeoutError as error:
-            return error
-
-    async def guard(pending: Awaitable[object]) -> object:
-        try:
-            return await pending
+            return await asyncio.wait_for(pending, timeout_s)
         except BaseException as error:  # SystemExit would end the event loop
             return error
 
@@ -119,7 +113,7 @@ class Link:
 
     async def start(self) -> None:
         try:
-            await within(self._settings.timeout_s, self.connection())
+            await asyncio.wait_for(self.connection(), self._settings.timeout_s)
         except TimeoutError:
             raise UnavailableError(f"cannot connect: {self.problem}") from None
 
@@ -145,7 +139,7 @@ class Link:
             fetch = partial(_fetch, self._settings.credentials, caller_loop.get(),
                             self._settings.timeout_s)
             try:
-                login = await within(self._settings.timeout_s, self._pool.run(fetch))
+                login = await asyncio.wait_for(self._pool.run(fetch), self._settings.timeout_s)
             except TimeoutError:
                 login = "it did not answer in time"
             if isinstance(login, str):

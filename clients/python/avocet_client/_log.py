@@ -124,7 +124,7 @@ class Log:
         """Drains the log for the exit of the process. Returns how many records it has given up."""
         with self._lock:
             was_served, self._is_served = self._is_served, True
-        if not was_served:  # Python 3.12 starts no thread in a function of atexit
+        if not was_served:  # at the exit, a new thread may be refused
             self._serve()
         for written, left_s in self._drain_steps(deadline):
             concurrent.futures.wait([written], left_s)

@@ -10,11 +10,12 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from functools import cached_property
 from typing import Any
 
 from ._connection import FAILURE, SUBSCRIBE, UNSUBSCRIBE, Answer, Connection, Message, Request
 from ._link import Link, Settings, caller_loop
-from ._threads import spawn, within
+from ._threads import spawn
 from ._values import BROKER_PROPERTIES, Decoder
 from .errors import AvocetError, JobFailedError, RefusedError, UnavailableError
 
@@ -36,20 +37,17 @@ class StoredResult:
         self.properties = {name: value for name, value in message.properties.items()
                            if name not in BROKER_PROPERTIES}
         self._decode = decode
-        self._data: list[Any] = []  # has the data once it is decoded
 
     def __repr__(self) -> str:
         return f"StoredResult(topic={self.topic!r}, payload={self.payload!r:.80})"
 
-    @property
+    @cached_property
     def data(self) -> Any:
         """The decoded payload. Raises AvocetError if it cannot be decoded."""
-        if not self._data:
-            try:
-                self._data.append(self._decode(self.payload))
-            except Exception as error:
-                raise AvocetError(f"the result {self.topic} cannot be decoded: {error}") from error
-        return self._data[0]
+        try:
+            return self._decode(self.payload)
+        except Exception as error:
+            raise AvocetError(f"the result {self.topic} cannot be decoded: {error}") from error
 
 
 @dataclass(eq=False, slots=True)
@@ -117,7 +115,7 @@ class Results:
         """Fails the pending calls, which could wait for hours, and disconnects."""
         self._stop("the client is closed")
         with contextlib.suppress(TimeoutError):
-            await within(CLOSE_MAX_S, self._link.close())
+            await asyncio.wait_for(self._link.close(), CLOSE_MAX_S)
         self.abort("the client is closed")
 
     def abort(self, why: str) -> None:

@@ -47,7 +47,7 @@ class JobSet:
     unfinished: int
 
     @staticmethod
-    def of(job: Job) -> "JobSet":
+    def of(job: Job) -> JobSet:
         """The final counts in a follow-up job. Raises ValueError for any other job."""
         if "set-name" not in job.properties:
             raise ValueError(f"the job of {job.topic} is not the follow-up of a job set")

@@ -8,11 +8,9 @@ import selectors
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from ._gevent import private_running_loop
-
-T = TypeVar("T")
 
 
 def _selector() -> selectors.BaseSelector:
@@ -72,7 +70,7 @@ class LoopThread:
                     break
 
 
-def spawn(coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+def spawn[T](coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Starts a task that must not fail. Its error is raised in a callback of the loop."""
     def check(task: asyncio.Task[T]) -> None:
         if not task.cancelled():
@@ -83,19 +81,7 @@ def spawn(coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     return task
 
 
-async def within(limit_s: float, coroutine: Coroutine[Any, Any, T]) -> T:
-    """Raises TimeoutError. Before Python 3.12, asyncio.wait_for() can swallow a cancellation."""
-    task = asyncio.create_task(coroutine)
-    try:
-        await asyncio.wait([task], timeout=limit_s)
-        if not task.done():
-            raise TimeoutError
-        return task.result()
-    finally:
-        task.cancel()
-
-
-def resolve(future: "asyncio.Future[T]", value: T) -> None:
+def resolve[T](future: asyncio.Future[T], value: T) -> None:
     if not future.done():
         future.set_result(value)
 
@@ -152,13 +138,13 @@ class Pool:
         self._calls = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
 
-    def start(self, function: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
+    def start[T](self, function: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
         """`done` gets the result or the error, on the pool's thread."""
         if not self._idle.acquire(blocking=False):
             threading.Thread(target=self._serve, name="avocet-pool", daemon=True).start()
         self._calls.put((function, done))
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         future: Future[T | Exception] = uncancellable()
         self.start(function, future.set_result)
         outcome = await asyncio.wrap_future(future)

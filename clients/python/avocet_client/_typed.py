@@ -1,4 +1,5 @@
 """Finds the type of `Job[T]`, and the types of its fields, in annotations."""
+import annotationlib
 import contextlib
 import dataclasses
 import functools
@@ -8,9 +9,7 @@ import types
 import typing
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
-from typing import Any
-
-UNIONS = typing.Union, types.UnionType
+from typing import Any, TypeAliasType
 
 
 def _resolve(annotation: Any, scope: dict[str, Any]) -> Any:
@@ -39,14 +38,9 @@ def _field_types(kind: Any) -> dict[str, Any]:
 field_types = functools.lru_cache(maxsize=256)(_field_types)
 
 
-def _is_alias(kind: Any) -> bool:
-    """Of a `type` statement, or of typing_extensions."""
-    return type(kind).__name__ == "TypeAliasType"
-
-
-def _alias_value(alias: Any) -> Any:
+def _alias_value(alias: TypeAliasType) -> Any:
     try:
-        return _resolve(alias.__value__, vars(sys.modules[alias.__module__]))
+        return _resolve(alias.__value__, vars(sys.modules[str(alias.__module__)]))
     except Exception:  # it may name a class that only a type checker imports
         return Any
 
@@ -58,10 +52,10 @@ def _classes(kind: Any) -> Iterator[type]:
         kind = unvisited.pop()
         unvisited += typing.get_args(kind)
         kind = typing.get_origin(kind) or kind
-        if not (isinstance(kind, type) or _is_alias(kind)) or kind in seen:
+        if not isinstance(kind, type | TypeAliasType) or kind in seen:
             continue
         seen.add(kind)
-        if _is_alias(kind):
+        if isinstance(kind, TypeAliasType):
             unvisited.append(_alias_value(kind))
             continue
         yield kind
@@ -70,7 +64,7 @@ def _classes(kind: Any) -> Iterator[type]:
 
 
 @functools.lru_cache(maxsize=256)
-def _follow(alias: Any) -> Any:
+def _follow(alias: TypeAliasType) -> Any:
     value = _alias_value(alias)
     is_wanted = typing.get_origin(value) is typing.Literal or any(
         dataclasses.is_dataclass(each) or hasattr(each, "model_validate")
@@ -80,7 +74,7 @@ def _follow(alias: Any) -> Any:
 
 def unalias(kind: Any) -> Any:
     """Follows an alias of classes or of a Literal. With another, programs expect the JSON value."""
-    return _follow(kind) if _is_alias(kind) else kind
+    return _follow(kind) if isinstance(kind, TypeAliasType) else kind
 
 
 def union_members(kind: Any) -> list[Any]:
@@ -88,7 +82,7 @@ def union_members(kind: Any) -> list[Any]:
     members, unions, unvisited = [], [], [kind]
     while unvisited:
         kind = unalias(unvisited.pop())
-        if typing.get_origin(kind) not in UNIONS:
+        if typing.get_origin(kind) is not typing.Union:
             members.append(kind)
         elif kind not in unions:
             unions.append(kind)
@@ -120,8 +114,10 @@ def has_decimal(kind: Any) -> bool:
 def handler_data_type(handler: Callable[..., object]) -> Any:
     """The T of a handler whose parameter is a `Job[T]`, or else Any. Raises NameError."""
     try:
-        parameter = next(iter(inspect.signature(handler).parameters.values()))
-    except (StopIteration, TypeError, ValueError, NameError):
+        # The other annotations may name classes that only a type checker imports.
+        signature = inspect.signature(handler, annotation_format=annotationlib.Format.FORWARDREF)
+        parameter = next(iter(signature.parameters.values()))
+    except StopIteration, TypeError, ValueError:
         return Any
     annotation = parameter.annotation
     if "Job[" not in str(annotation):

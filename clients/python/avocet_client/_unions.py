@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from types import NoneType
 from typing import Any
 
-from ._typed import UNIONS, field_types, unalias, union_members
+from ._typed import field_types, unalias, union_members
 
 MAPPINGS = dict, collections.abc.Mapping
 SEQUENCES = list, tuple, collections.abc.Sequence
@@ -139,7 +139,7 @@ class Ranking:
     def _measure(self, value: Any, kind: Any) -> _Fit | None:
         kind = unalias(kind)
         origin, arguments = typing.get_origin(kind), typing.get_args(kind)
-        if origin in UNIONS:
+        if origin is typing.Union:
             fits = [fit for member in union_members(kind) if (fit := self._fit(value, member))]
             return min(fits, key=lambda fit: fit.cost) if fits else None
         own = None

@@ -428,7 +428,7 @@ class Consumer:
             done = functools.partial(self._network.post, None, take)
             try:
                 self._pool.start(assess, done)
-            except RuntimeError:  # Python 3.12 starts no thread in a function of atexit
+            except RuntimeError:  # the process cannot start another thread
                 self._handlers.post(None, lambda: done(assess()))
             self._assessing += 1
             await asyncio.wait([assessed], timeout=ASSESS_MAX_S)

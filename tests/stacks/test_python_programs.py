@@ -1,48 +1,29 @@
-"""The libraries on Python 3.14 and Node.js 24, which micromamba installs from conda-forge."""
+"""Whole programs that use clients/python with gevent and with Pydantic."""
 import os
-import pathlib
-import shutil
 import subprocess
-import sys
 import textwrap
 import unittest
 
 import system_modules  # noqa: F401
-import harness
+import pypi
 import tier
-from certificates import Certificates
 from clients.test_library_programs import CLIENTS, ProgramCase
-from testlib import jvm, libraries
 from testlib.library_case import PATIENCE_S
-
-PREFIX = jvm.ROOT / "build/runtimes/environment"
-PROGRAMS = "python=3.14", "nodejs=24", "pip"
-PACKAGES = "gevent==26.9.0", "mypy==2.5.0", "paho-mqtt==2.2.0", "pydantic==2.14.4"
 
 
 @tier.deep_only
-@unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
-class RuntimeTest(ProgramCase):
-    @classmethod
-    def setUpClass(cls):
-        with jvm.outdated(PREFIX.parent, pathlib.Path(__file__)) as stale:
-            if stale:
-                jvm.run("micromamba", "install" if PREFIX.exists() else "create", "--yes",
-                        "--prefix", PREFIX, "--channel", "conda-forge", *PROGRAMS)
-                jvm.run(PREFIX / "bin/python", "-m", "pip", "install", *PACKAGES)
-        super().setUpClass()
-
-    def output_of(self, program, name, code, *words):
-        (self.folder / name).write_text(textwrap.dedent(code))
+class ProgramTest(ProgramCase):
+    def output_of(self, code):
+        (self.folder / "program.py").write_text(textwrap.dedent(code))
         result = subprocess.run(
-            [PREFIX / "bin" / program, name, *words], cwd=self.folder, text=True,
-            env={**os.environ, "PYTHONPATH": CLIENTS / "python"}, capture_output=True,
+            [pypi.program("python"), "program.py", self.url, self.topic], cwd=self.folder,
+            env={**os.environ, "PYTHONPATH": CLIENTS / "python"}, capture_output=True, text=True,
             timeout=PATIENCE_S)
         self.assertEqual((result.returncode, result.stderr), (0, ""), result.stdout)
         return result.stdout
 
     def test_gevent_with_two_clients_and_an_event_loop_of_the_application(self):
-        self.assertEqual(self.output_of("python", "program.py", """
+        self.assertEqual(self.output_of("""
             import gevent.monkey
             gevent.monkey.patch_all()
             import asyncio, queue, sys
@@ -70,10 +51,10 @@ class RuntimeTest(ProgramCase):
                 first.work(topic + "/first", lambda job: ran.put(job.data))
                 asyncio.run(main())
             print(*sorted(ran.get() for _ in range(3)))
-            """, self.url, self.topic), "first second third\n")
+            """), "first second third\n")
 
     def test_a_pydantic_model_is_the_data_of_a_typed_job(self):
-        self.assertEqual(self.output_of("python", "program.py", """
+        self.assertEqual(self.output_of("""
             import datetime, decimal, queue, sys
             import pydantic
             from avocet_client import Client, Job
@@ -102,31 +83,10 @@ class RuntimeTest(ProgramCase):
                 print(ran.get())
                 client.enqueue(topic + "/untyped", {"orders": [order]})
                 print(ran.get())
-            """, self.url, self.topic), "2030-01-02\n[{'sum': '0.10', 'day': '2030-01-02'}]\n")
-        self.run_here("env", f"PYTHONPATH={CLIENTS / 'python'}", PREFIX / "bin/mypy", "--strict",
+            """), "2030-01-02\n[{'sum': '0.10', 'day': '2030-01-02'}]\n")
+        self.run_here("env", f"PYTHONPATH={CLIENTS / 'python'}", "mypy", "--strict",
+                      "--python-executable", pypi.program("python"),
                       "program.py")  # which also reports an unused comment
-
-    def test_a_worker_trusts_the_default_cas_of_the_application(self):
-        certificates = Certificates(self.folder, Certificates.EC)
-        port, = harness.free_ports(1)
-        self.enterContext(harness.Cluster(1, options=[
-            f"listener {port} 127.0.0.1", *certificates.listener()]))
-        libraries.build_for_node()
-        self.assertEqual(self.output_of("node", "program.js", """
-            const [library, url] = process.argv.slice(2);
-            require('tls').setDefaultCACertificates([require('fs').readFileSync('ca.pem', 'utf8')]);
-            require(library).connect(url, { onError() {} }).then(async (client) => {
-              await client.work('jobs', (job) => client.close(console.log(job.data)));
-              await client.enqueue('jobs', 'done');
-            });
-            """, CLIENTS / "node", f"mqtts://localhost:{port}"), "done\n")
-
-    def test_the_contexts_of_jobs(self):
-        """Node.js 24 has another implementation of AsyncLocalStorage."""
-        self.run_here(
-            "env", f"PATH={PREFIX / 'bin'}:{os.environ['PATH']}",
-            f"LIBRARY_PYTHON={PREFIX / 'bin/python'}", sys.executable,
-            jvm.ROOT / "tests/clients/test_library_application.py", "-k", "context")
 
 
 if __name__ == "__main__":
