@@ -11,7 +11,7 @@ a supervisor restart it. See guides/exactly-once.md.
 
     avocetctl queues set '$queue/orders/new' job_properties=true
     avocetctl queues set '$queue/payments/received' job_properties=true on_reject=retry
-    checkout.py 127.0.0.1:1883 900          (python3-paho-mqtt 1.6)"""
+    checkout.py 127.0.0.1:1883 900          (paho-mqtt 2.2)"""
 import hashlib
 import os
 import queue
@@ -22,6 +22,7 @@ import time
 from typing import Any
 
 import paho.mqtt.client as mqtt
+from paho.mqtt.enums import CallbackAPIVersion
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
@@ -30,26 +31,18 @@ JOB_FINISHED, NOT_PENDING, RETRY_LATER = 0x80, 0x83, 0x97
 SUCCESS, UNSPECIFIED_ERROR = 0x00, 0x80
 
 
-class Client(mqtt.Client):  # type: ignore[misc]
-    """Adds what Paho 1.6 lacks: manual acknowledgement, and the content of a PUBACK."""
+class Client(mqtt.Client):
+    """Adds a queue of the PUBACKs that it receives, and a reason code to those that it sends."""
 
     def __init__(self) -> None:
-        super().__init__(protocol=mqtt.MQTTv5)
+        super().__init__(CallbackAPIVersion.VERSION2, protocol=mqtt.MQTTv5, manual_ack=True)
         self.answers: queue.Queue[tuple[int, dict[str, str]]] = queue.Queue()
+        self.on_publish = lambda _client, _userdata, _id, code, properties: self.answers.put(
+            (code.value, user_properties(properties)))
 
-    def acknowledge(self, message: Any, code: int) -> None:
+    def acknowledge(self, message: mqtt.MQTTMessage, code: int) -> None:
         packet = struct.pack("!BBHB", mqtt.PUBACK, 3, message.mid, code)
         self._packet_queue(mqtt.PUBACK, packet, message.mid, 1)
-
-    def _send_puback(self, mid: int) -> int:
-        return 0
-
-    def _handle_pubackcomp(self, command: str) -> Any:
-        body = self._in_packet["packet"]
-        properties = Properties(PacketTypes.PUBACK)
-        properties.unpack(body[3:] or b"\0")
-        self.answers.put((body[2] if len(body) > 2 else SUCCESS, user_properties(properties)))
-        return super()._handle_pubackcomp(command)
 
 
 def user_properties(properties: Any) -> dict[str, str]:
@@ -94,9 +87,13 @@ def handle(client: Client, topic: str, text: str, job: dict[str, str], timeout_s
 def main() -> None:
     address, timeout_s = sys.argv[1:]
     host, _, port = address.rpartition(":")
-    jobs: queue.Queue[Any] = queue.Queue()
+    jobs: queue.Queue[mqtt.MQTTMessage] = queue.Queue()
     client = Client()
-    client.on_connect = lambda *_: client.subscribe([(name, 1) for name in FILTERS])
+
+    def subscribe(*_: object) -> None:
+        client.subscribe([(name, 1) for name in FILTERS])
+
+    client.on_connect = subscribe
     client.on_message = lambda _client, _userdata, message: jobs.put(message)
     client.on_disconnect = lambda *_: os._exit(1)
     client.connect(host, int(port))

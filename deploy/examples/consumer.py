@@ -8,7 +8,7 @@ keep their messages when the last member has unsubscribed:
 
     avocetctl queues set '$queue/jobs' ack_timeout_s=30
     avocetctl queues set '$share/mail/orders/+' declared=true ack_timeout_s=30
-    consumer.py 127.0.0.1 1883 worker-1          (python3-paho-mqtt 1.6)"""
+    consumer.py 127.0.0.1 1883 worker-1          (paho-mqtt 2.2)"""
 import concurrent.futures
 import os
 import signal
@@ -33,11 +33,11 @@ def work(seconds):
     time.sleep(int(seconds))
 
 
-def on_connect(client, _userdata, _flags, code):
-    if code == mqtt.CONNACK_REFUSED_SERVER_UNAVAILABLE:
+def on_connect(client, _userdata, _flags, code, _properties):
+    if code == "Server unavailable":
         return  # such as a node without a quorum; the library tries again
-    if code != 0:
-        raise ConnectionError(mqtt.connack_string(code))
+    if code.is_failure:
+        raise ConnectionError(code)
     if not stopping.is_set():
         client.subscribe([(topic, 1) for topic in FILTERS])
 
@@ -63,7 +63,7 @@ def on_exception(failure):
 host, port, name = sys.argv[1:]
 signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
 threading.excepthook = on_exception
-client = mqtt.Client(client_id=name, clean_session=False)
+client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, name, clean_session=False)
 client.on_connect = on_connect
 client.on_message = on_message
 # UNSUBACK follows the last job, so all jobs are acknowledged when it is read.

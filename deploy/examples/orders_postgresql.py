@@ -7,7 +7,7 @@ See guides/orders-in-postgresql.md.
     orders_postgresql.py relay                   pass the outbox on to Avocet
     orders_postgresql.py pay ORDER PAYMENT       print "paid", "refund" or "unknown"
 
-It needs python3-psycopg, and reads DATABASE_URL, AVOCET_URL, AVOCET_KEY (NAME:SECRET)."""
+It needs psycopg, and reads DATABASE_URL, AVOCET_URL, AVOCET_KEY (NAME:SECRET)."""
 import base64
 import datetime
 import http.client

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A line-driven MQTT client on Paho for Python (python3-paho-mqtt 1.6).
+"""A line-driven MQTT client on Paho for Python.
 
     client_paho.py URL[,URL...] [--version 3.1|3.1.1|5] [--id ID]
         [--clean no] [--user NAME --password WORD] [--ca FILE]
@@ -13,15 +13,11 @@ and writes.
 import os
 import sys
 import threading
-import warnings
 from urllib.parse import urlsplit
 
 import paho.mqtt.client as paho
 from paho.mqtt.properties import Properties
 from paho.mqtt.packettypes import PacketTypes
-
-# Paho 2 warns about the callbacks of Paho 1, the only ones that both versions have.
-warnings.filterwarnings("ignore", "Callback API version 1")
 
 VERSIONS = {"3.1": paho.MQTTv31, "3.1.1": paho.MQTTv311, "5": paho.MQTTv5}
 
@@ -51,7 +47,7 @@ class Client:
             how["transport"] = "websockets"
         if self.version != paho.MQTTv5:
             how["clean_session"] = not self.keep
-        self.mqtt = paho.Client(**how)
+        self.mqtt = paho.Client(paho.CallbackAPIVersion.VERSION2, **how)
         if how.get("transport"):
             self.mqtt.ws_set_options(path=first.path or "/mqtt")
         if first.scheme in ("mqtts", "ssl", "tls", "wss"):
@@ -118,10 +114,10 @@ class Client:
                 return
         say(word, *result)
 
-    def on_connect(self, mqtt, userdata, flags, code, properties=None):
+    def on_connect(self, mqtt, userdata, flags, code, properties):
         if code != 0:
             refused(code)
-        say("connected", flags["session present"])
+        say("connected", int(flags.session_present))
         self.ever = True
 
     def on_connect_fail(self, mqtt, userdata):
@@ -129,10 +125,10 @@ class Client:
             refused(sys.exc_info()[1])
         self.next_url()
 
-    def on_disconnect(self, mqtt, userdata, code, properties=None):
-        if not self.ever:  # how Paho 2 reports a TLS alert after the handshake
+    def on_disconnect(self, mqtt, userdata, flags, code, properties):
+        if not self.ever:  # how Paho reports a TLS alert after the handshake
             refused("closed")
-        if code == paho.MQTT_ERR_SUCCESS:
+        if not code.is_failure and not flags.is_disconnect_packet_from_server:
             say("disconnected")
             return
         say("lost", code)
@@ -146,13 +142,11 @@ class Client:
         say("message", message.topic, message.qos, int(message.retain),
             message.payload.decode())
 
-    def on_publish(self, mqtt, userdata, mid):
+    def on_publish(self, mqtt, userdata, mid, code, properties):
         self.acknowledged("published", mid)
 
-    def on_subscribe(self, mqtt, userdata, mid, granted, properties=None):
-        self.acknowledged("subscribed", mid,
-                          *(g if isinstance(g, int) else g.value
-                            for g in granted))
+    def on_subscribe(self, mqtt, userdata, mid, granted, properties):
+        self.acknowledged("subscribed", mid, *(g.value for g in granted))
 
 
 if __name__ == "__main__":

@@ -68,8 +68,8 @@ class Service(Account):
         self.record(payload.decode())
 
     def start_worker(self, number):
-        client = paho.Client(client_id=f"{self.name}-v{self.revision}-{number}",
-                             protocol=self.protocol)
+        client = paho.Client(paho.CallbackAPIVersion.VERSION2,
+                             f"{self.name}-v{self.revision}-{number}", protocol=self.protocol)
         client.username_pw_set(self.username)
         client.reconnect_delay_set(0.2, 0.5)
         client.on_connect = lambda *_: client.subscribe(self.subscription, 1)

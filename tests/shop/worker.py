@@ -18,7 +18,7 @@ def on_message(client, userdata, message):
         file.write(f"{number} {event}\n")
 
 
-client = mqtt.Client(client_id=uuid.uuid4().hex, protocol=int(protocol))
+client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, uuid.uuid4().hex, protocol=int(protocol))
 client.on_connect = lambda *_: client.subscribe(subscription, int(qos))
 client.on_message = on_message
 client.connect("127.0.0.1", int(port))

@@ -51,7 +51,8 @@ class PahoShop(Shop):
     subscription = "$queue/orders/+/+"
 
     def __enter__(self):
-        self.client = paho.Client(client_id=uuid.uuid4().hex, protocol=self.protocol)
+        self.client = paho.Client(paho.CallbackAPIVersion.VERSION2, uuid.uuid4().hex,
+                                  protocol=self.protocol)
         self.client.connect("127.0.0.1", self.node().mqtt)
         self.client.loop_start()
         self.start_workers()

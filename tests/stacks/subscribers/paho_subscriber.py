@@ -1,4 +1,4 @@
-"""Subscribers on Paho for Python 1 or 2. test_outages.py describes the arguments."""
+"""Subscribers on Paho for Python. test_outages.py describes the arguments."""
 import pathlib
 import signal
 import sys
@@ -7,9 +7,8 @@ import paho.mqtt.client as paho
 
 
 def start(name, version, kind, port):
-    api = [paho.CallbackAPIVersion.VERSION2] if hasattr(paho, "CallbackAPIVersion") else []
     clean = None if version == "5" else kind != "session"
-    client = paho.Client(*api, name, clean, protocol=int(version))
+    client = paho.Client(paho.CallbackAPIVersion.VERSION2, name, clean, protocol=int(version))
     if kind == "will":
         client.will_set("gone", name)
     client.on_connect = lambda *_: client.subscribe("orders/#", 1)
