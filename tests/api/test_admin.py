@@ -569,7 +569,6 @@ class AdminTest(unittest.TestCase):
         node = self.nodes[0]
         document = self.expect(200, node, "GET", "/openapi.json", user=("", ""))
         self.close_objects(document["components"])
-        resolver = jsonschema.RefResolver("", document)
         there, values = self.populate()
         count = 0
         for pattern, operations in document["paths"].items():
@@ -598,7 +597,7 @@ class AdminTest(unittest.TestCase):
                 schema = content["application/json"]["schema"]
                 self.close_objects(schema)
                 jsonschema.Draft202012Validator(
-                    schema, resolver=resolver).validate(answer)
+                    schema | {"components": document["components"]}).validate(answer)
                 if isinstance(answer, dict) and "data" in answer:
                     self.assertTrue(answer["data"], "an empty list says little")
                 count += 1

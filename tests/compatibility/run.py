@@ -11,6 +11,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 import threading
 import time
 
@@ -60,7 +61,7 @@ INVALID = (
     "FaultyReleaseTest.test_it_fails_a_load_like_each_program_among_the_first_1000_seeds",
 )
 TIMEOUT_S = 1200
-NO_TESTS = 5  # the exit status of unittest from Python 3.12 on
+NO_TESTS = 5  # the exit status of unittest
 WHOLE_FILE = "(the whole file)"
 
 
@@ -135,6 +136,9 @@ class Checkout:
                    WRONG_CLOCK=str(BUILD / "tests/libwrong_clock.so"),
                    AVOCET_TEST_TIER="deep" if tier.DEEP or cases else "first",
                    AVOCET_TEST_SEED="1", LEFT_OUT=" ".join([*INVALID, *without]))
+        if file == "clients/test_library_programs.py":
+            # It expects pip, setuptools and Paho in a new environment with the system's packages.
+            env["PYTHONPATH"] = sysconfig.get_path("purelib")
         with log.open("w") as out, subprocess.Popen(
                 [sys.executable, LAUNCHER, self.source / "tests" / file, "-v", *cases],
                 cwd=self.source, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out,

@@ -1,5 +1,6 @@
 """What the *_jobs.py programs share. They run in a virtual environment, against BROKER."""
 import asyncio
+import inspect
 import logging
 import os
 import queue
@@ -43,7 +44,7 @@ class Jobs:
                 self.results.put((job.data, error))
                 raise
 
-        return coroutine if asyncio.iscoroutinefunction(function) else plain
+        return coroutine if inspect.iscoroutinefunction(function) else plain
 
     def collect(self, count):
         with Client(os.environ["BROKER"]) as client:
