@@ -8,9 +8,10 @@ set(PYTHON3 ${CMAKE_CURRENT_SOURCE_DIR}/venv.sh python3)
 
 # There are hundreds of test programs, and lld links them several times faster.
 include(CheckLinkerFlag)
-check_linker_flag(C -fuse-ld=lld HAVE_LLD)
+set(lld_options -fuse-ld=lld -B/usr/lib/llvm-22/bin) # GCC does not find Debian's lld-22 by itself
+check_linker_flag(C "${lld_options}" HAVE_LLD)
 if(HAVE_LLD)
-  add_link_options(-fuse-ld=lld)
+  add_link_options(${lld_options})
 endif()
 
 # ---- tiers: see tests/run.sh

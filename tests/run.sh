@@ -360,7 +360,7 @@ expect "the $tier tier runs to its end" false
 say "packages"
 deploy/dependencies.sh test
 tests/venv.sh
-PATH=$PWD/build/venv/bin:$PATH
+PATH=$PWD/build/venv/bin:$(deploy/toolchain.sh path)
 # The other packages take minutes on one core, and the simulator needs none of them.
 if [ "$tier" = second ] && wanted sim && build dev; then
     save_left_out
