@@ -6,7 +6,6 @@ exec 9<package.json
 flock 9 # several tests may call this at once
 
 if ! cmp -s package-lock.json node_modules/.installed; then
-    # Packages of the linter ask for a newer Node.js than Debian 12 has, but work with it.
     npm ci --loglevel=error --prefer-offline --ignore-scripts --no-audit --no-fund \
         --no-update-notifier
     cp package-lock.json node_modules/.installed

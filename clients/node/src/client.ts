@@ -155,7 +155,7 @@ function dueTime({ delay, at, cron, timezone }: ScheduleOptions): string {
 
 function parseUrl(address: string, needsTls: boolean): URL {
   const schemes = needsTls ? ['mqtts:', 'wss:'] : ['mqtt:', 'mqtts:', 'ws:', 'wss:'];
-  const url = URL.canParse(address) ? new URL(address) : undefined;
+  const url = URL.parse(address);
   if (!url?.hostname || !schemes.includes(url.protocol)) { // not quoted: it may hold a password
     throw new TypeError(`each URL must be ${schemes.join('//HOST:PORT or ')}//HOST:PORT`);
   }
@@ -201,14 +201,10 @@ export class Client {
   #isClosed = false;
   #failure?: AvocetError;
   /** Resolves when the client is closed. Rejects when it fails, which run() handles. */
-  readonly #ended: Promise<void>;
-  #end!: (failure?: Error) => void;
+  readonly #end = Promise.withResolvers<void>();
 
   /** @internal */
   constructor(settings: Omit<Settings, 'fail'>, maxPendingBytes: number, background: boolean) {
-    this.#ended = new Promise((resolve, reject) => {
-      this.#end = (failure) => failure ? reject(failure) : resolve();
-    });
     this.#settings = { ...settings, fail: (cause) => this.#fail(cause) };
     this.#publisher = new Publisher(this.#settings, maxPendingBytes, background);
     this.#results = new Results(this.#settings);
@@ -489,7 +485,7 @@ export class Client {
       void this.close();
     };
     SIGNALS.forEach((signal) => process.on(signal, onSignal));
-    await this.#ended.finally(stopListening);
+    await this.#end.promise.finally(stopListening);
   }
 
   /**
@@ -498,7 +494,7 @@ export class Client {
    */
   async close(): Promise<void> {
     this.#closing ??= this.#close();
-    if (![...this.#workers].some((worker) => worker.isCaller)) await this.#closing;
+    if (!this.#workers.values().some((worker) => worker.isCaller)) await this.#closing;
   }
 
   async #close(): Promise<void> {
@@ -513,7 +509,7 @@ export class Client {
     }
     await closed;
     this.#isClosed = true;
-    this.#end();
+    this.#end.resolve();
   }
 
   #fail(cause: unknown): void {
@@ -521,7 +517,7 @@ export class Client {
     const failure = new AvocetError(`the client has failed: ${String(cause)}`, { cause });
     this.#failure = failure;
     this.#settings.report(failure);
-    this.#end(failure);
+    this.#end.reject(failure);
     this.#publisher.abort(failure.message);
     this.#results.abort(failure.message);
     for (const worker of this.#workers) worker.abort(failure);

@@ -164,7 +164,8 @@ export class Connection {
   beganWithoutQuorum = false;
   onMessage?: (message: Received) => void;
   readonly opened: Promise<void>;
-  readonly ended: Promise<Error>;
+  readonly #end = Promise.withResolvers<Error>();
+  readonly ended = this.#end.promise;
   readonly #client: mqtt.MqttClient;
   readonly #output = new Output((bytes) => this.#client.stream.write(bytes));
   readonly #unsent = new Set<Request>();
@@ -176,7 +177,6 @@ export class Connection {
   #maxPacketSize = Infinity;
   #canRetain = true;
   #mountPoint = '';
-  #resolveEnded!: (error: Error) => void;
   #pinger?: NodeJS.Timeout;
   #unansweredPings = 0;
 
@@ -196,7 +196,6 @@ export class Connection {
     client.on('error', (error) => this.drop(error));
     client.on('close', () => this.drop(new Error('the connection was closed')));
     if (client.stream instanceof Socket) client.stream.setNoDelay();
-    this.ended = new Promise((resolve) => this.#resolveEnded = resolve);
     this.opened = new Promise((resolve, reject) => {
       // mqtt.js also reports a connection that was dropped for its CONNACK.
       client.once('connect', () => this.error ? reject(this.error) : resolve());
@@ -243,7 +242,7 @@ export class Connection {
     if (connected && this.#sent.size === 0) {
       this.#client.end();
     } else {
-      const isIdle = [...this.#sent.values()].every(({ isProbe }) => isProbe);
+      const isIdle = this.#sent.values().every(({ isProbe }) => isProbe);
       if (connected && isIdle) stream.write(DISCONNECT);
       this.drop(new Error('the client was closed'));
     }
@@ -255,7 +254,7 @@ export class Connection {
     this.error = error;
     clearInterval(this.#pinger);
     this.#client.stream.destroy();
-    this.#resolveEnded(error);
+    this.#end.resolve(error);
     this.#unsent.clear();
     this.#sent.clear();
   }
@@ -352,7 +351,7 @@ export class Connection {
 
   /** Counts pings instead of time, so that a blocked event loop does not look like a hung node. */
   #ping(): void {
-    const largest = Math.max(0, ...[...this.#sent.values()].map(({ bytes }) => bytes));
+    const largest = Math.max(0, ...this.#sent.values().map(({ bytes }) => bytes));
     const extra = Math.min(Math.floor(largest / BYTES_PER_EXTRA_PING), EXTRA_PINGS_MAX);
     if (this.#unansweredPings === 0) this.#client.reschedulePing(true); // mqtt.js sees no input
     const isSilent = this.#unansweredPings++ >= UNANSWERED_PINGS_MAX + extra;

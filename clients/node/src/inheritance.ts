@@ -1,6 +1,11 @@
 // A job inherits the async context of work(), but concurrent jobs do not share an ORM's state in
 // it. Node.js cannot list the values of a context, so each ORM is recognised on its own.
 import type { AsyncLocalStorage } from 'node:async_hooks';
+import { existsSync, realpathSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
+
+const MIKRO_ORM = '@mikro-orm/core';
 
 /** A transaction or an entity manager in the present async context. */
 interface Session {
@@ -71,14 +76,32 @@ function mikroOrmSession({ RequestContext, TransactionContext }: MikroOrm): Sess
   };
 }
 
-/** For the ORMs that the application has loaded. This library loads none. */
+/**
+ * MikroORM 7 is an ES module, which require.cache lacks.
+ * It is looked for beside the main module, and in the working directory.
+ */
+function importedMikroOrms(): unknown[] {
+  if (!('mikro-orm-metadata' in globalThis)) return [];
+  return [process.argv[1], 'index.js'].flatMap((file): unknown[] => {
+    try {
+      return [createRequire(existsSync(file) ? realpathSync(file) : resolve(file))(MIKRO_ORM)];
+    } catch {
+      return []; // it is not installed there
+    }
+  });
+}
+
+/** For the ORMs that the application has loaded. */
 function allFinders(): Finder[] {
   const { namespaces } = process as { namespaces?: Record<string, ClsNamespace> };
   const modules = typeof require === 'function' && require.cache || {};
+  const required = Object.keys(modules)
+    .filter((path) => /@mikro-orm[\\/]core[\\/]index\.js$/.test(path))
+    .map((path): unknown => modules[path]?.exports);
+  const mikroOrms = [...new Set([...required, ...importedMikroOrms()])] as MikroOrm[];
   return [
     ...Object.values(namespaces ?? {}).map((namespace) => () => sequelizeSession(namespace)),
-    ...Object.keys(modules).filter((path) => /@mikro-orm[\\/]core[\\/]index\.js$/.test(path))
-      .map((path) => () => mikroOrmSession(modules[path]?.exports as MikroOrm)),
+    ...mikroOrms.map((orm) => () => mikroOrmSession(orm)),
   ];
 }
 

@@ -1,29 +1,21 @@
 // JSON with integers beyond 2^53, such as Java's long, which JSON.parse() rounds.
-import { randomUUID } from 'node:crypto';
-import { isDate, isNativeError } from 'node:util/types';
+import { isDate } from 'node:util/types';
 
-/** Such an integer passes through JSON's functions as a string with this prefix. */
-const MARK = randomUUID();
-const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, 'g');
+// The linter's TypeScript 6 does not declare it.
+const { rawJSON } = JSON as JSON & { rawJSON: (text: string) => unknown };
 
-/** The text must be valid JSON. */
-function markLargeIntegers(text: string): string {
-  if (!/\d{16}/.test(text)) return text;
-  let inString = false;
-  return text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
-    if (token === '"') inString = !inString;
-    const isLarge = !inString && /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
-    return isLarge ? `"${MARK}${token}"` : token;
-  });
+/** A reviver is slow, so it runs only if the text may have such an integer. */
+const LONG_INTEGER = /(?:^|[\s:,[])-?\d{16,}(?![\d.eE])/;
+
+function reviveBigInt(_: string, value: unknown, context?: { source?: string }): unknown {
+  if (typeof value !== 'number' || Number.isSafeInteger(value)) return value;
+  return context?.source && /^-?\d+$/.test(context.source) ? BigInt(context.source) : value;
 }
 
 /** The default of the option `decode`: JSON, in which an integer beyond 2^53 - 1 is a BigInt. */
 export function decodeBigInts(payload: Buffer): unknown {
   const text = payload.toString();
-  const rounded: unknown = JSON.parse(text);
-  const marked = markLargeIntegers(text);
-  return marked === text ? rounded : JSON.parse(marked, (_, value: unknown) =>
-    typeof value === 'string' && value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value);
+  return JSON.parse(text, LONG_INTEGER.test(text) ? reviveBigInt : undefined);
 }
 
 /** JSON.stringify() writes these as {}. */
@@ -43,7 +35,7 @@ function lossOf(holder: object, key: string, value: unknown): string | undefined
       return key === '' || Array.isArray(holder) ? `a ${typeof value}` : undefined;
     case 'object': {
       if (value === null) return isDate(Reflect.get(holder, key)) ? 'an invalid Date' : undefined;
-      if (isNativeError(value)) return 'an Error';
+      if (Error.isError(value)) return 'an Error';
       const kind = (value as { [Symbol.toStringTag]?: string })[Symbol.toStringTag] ??
         (value instanceof RegExp ? 'RegExp' : '');
       return OPAQUE.has(kind) ? `a value of type ${kind}` : undefined;
@@ -55,15 +47,12 @@ function lossOf(holder: object, key: string, value: unknown): string | undefined
 
 /** @internal JSON.stringify(), which writes a BigInt as a number, and throws if it loses data. */
 export function encodeJson(data: unknown): string {
-  let hasBigInt = false;
-  const text = JSON.stringify(data, function (this: object, key: string, value: unknown) {
+  return JSON.stringify(data, function (this: object, key: string, value: unknown) {
     const loss = lossOf(this, key, value);
     if (loss) {
       throw new TypeError(`JSON cannot hold ${loss}${key && ` in '${key}'`}; ` +
         'convert it to an array, a plain object or a string');
     }
-    hasBigInt ||= typeof value === 'bigint';
-    return typeof value === 'bigint' ? MARK + value : value;
+    return typeof value === 'bigint' ? rawJSON(String(value)) : value;
   });
-  return hasBigInt ? text.replace(MARKED, '$1') : text;
 }

@@ -41,15 +41,15 @@ export class RemoteConnection {
   error?: Error;
   wasKicked = false;
   onMessage?: (message: Received) => void;
-  readonly opened: Promise<void>;
-  readonly ended: Promise<Error>;
+  readonly #open = Promise.withResolvers<void>();
+  readonly #end = Promise.withResolvers<Error>();
+  readonly opened = this.#open.promise;
+  readonly ended = this.#end.promise;
   readonly #port: MessagePort;
   readonly #post: (command: Command) => void;
   readonly #heartbeat = setInterval(() => this.#post('heartbeat'), HEARTBEAT_INTERVAL_MS);
   readonly #requests = new Map<number, (answer?: Answer) => void>();
   #lastId = 0;
-  #resolveOpened!: () => void;
-  #resolveEnded!: (error: Error) => void;
 
   constructor(
     options: RelayOptions,
@@ -60,11 +60,7 @@ export class RemoteConnection {
     this.#port = port1;
     // An immediate would come too late, after the next handler that blocks.
     this.#post = batching(port1, (flush) => process.nextTick(flush));
-    this.ended = new Promise((resolve) => this.#resolveEnded = resolve);
-    this.opened = new Promise((resolve, reject) => {
-      this.#resolveOpened = resolve;
-      void this.ended.then(reject);
-    });
+    void this.ended.then(this.#open.reject);
     port1.on('message', (events: Event[]) => {
       try {
         for (const event of events) this.#receive(event);
@@ -102,7 +98,7 @@ export class RemoteConnection {
     this.error = error;
     clearInterval(this.#heartbeat);
     this.#port.close();
-    this.#resolveEnded(error);
+    this.#end.resolve(error);
     for (const resolve of this.#requests.values()) resolve();
   }
 
@@ -120,7 +116,7 @@ export class RemoteConnection {
     if (this.error) return;
     switch (event[0]) {
       case 'opened':
-        return this.#resolveOpened();
+        return this.#open.resolve();
       case 'message':
         return this.onMessage?.(unpack(event));
       case 'dropped':

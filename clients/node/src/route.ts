@@ -19,10 +19,6 @@ export interface Route {
   defaultCas?: string[];
 }
 
-/** From Node.js 22.15 on. */
-const defaultCas = () =>
-  (tls as { getCACertificates?(kind: string): string[] }).getCACertificates?.('default');
-
 /**
  * Of a name's IP addresses, an attempt begins with the one that has not been first for the longest
  * time. So an address that has hung or timed out comes last in the next attempt.
@@ -36,7 +32,7 @@ export class Router {
     if (url.protocol === 'mqtts:' || url.protocol === 'wss:') {
       const defaults = { minVersion: tls.DEFAULT_MIN_VERSION, maxVersion: tls.DEFAULT_MAX_VERSION };
       route.mqtt = { ...!('secureProtocol' in options) && defaults, ...options };
-      if (!options.ca) route.defaultCas = defaultCas();
+      if (!options.ca) route.defaultCas = tls.getCACertificates();
     }
     const isName = !url.hostname.startsWith('[') && !isIP(url.hostname);
     if (isName && !('lookup' in options) && !process.env.MQTTJS_SOCKS_PROXY) {
@@ -60,7 +56,7 @@ export class Router {
 export function dial(route: Route, more: mqtt.IClientOptions): mqtt.MqttClient {
   const options = { ...route.mqtt, ...more, connectTimeout: CONNECT_TIMEOUT_MS };
   // The list lacks the CAs of --use-openssl-ca, so it is used only if the application has set it.
-  if (route.defaultCas && route.defaultCas.join() !== defaultCas()?.join()) {
+  if (route.defaultCas && route.defaultCas.join() !== tls.getCACertificates().join()) {
     options.ca = route.defaultCas;
   }
   const { addresses } = route;
