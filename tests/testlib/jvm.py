@@ -44,7 +44,7 @@ def dependencies(pom):
     file = OUT / pom.parent.name / "class-path"
     with outdated(file.parent, pom) as stale:
         if stale:
-            maven(pom, "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath",
+            maven(pom, "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath",
                   f"-Dmdep.outputFile={file}")
     return file.read_text()
 
@@ -53,7 +53,7 @@ def compiled(name, class_path, *sources):
     """Returns the class path with these sources added."""
     with outdated(OUT / name, *sources) as stale:
         if stale:
-            run("javac", *("-J" + flag for flag in SHORT_LIVED), "--release", "17", "-proc:none",
+            run("javac", *("-J" + flag for flag in SHORT_LIVED), "--release", "25", "-proc:none",
                 "-Xlint:all,-classfile,-path", "-Werror", "-cp", class_path, "-d", OUT / name,
                 *sources)
     return f"{OUT / name}:{class_path}"

@@ -45,9 +45,11 @@ class Outbox {
   @Scheduled(fixedDelay = 200)
   @Transactional
   void relay() {
-    List<Row> rows = db.sql("""
+    List<Row> rows = db.sql(
+        """
         SELECT * FROM outbox WHERE next_try <= CURRENT_TIMESTAMP
-        ORDER BY next_try LIMIT 500 FOR UPDATE SKIP LOCKED""").query(Row.class).list();
+        ORDER BY next_try LIMIT 500 FOR UPDATE SKIP LOCKED
+        """).query(Row.class).list();
     int refusals = 0;
     for (Row row : rows) {
       try {

@@ -29,7 +29,8 @@ final class TestNode implements AutoCloseable {
 
   TestNode() throws IOException, InterruptedException {
     var loopback = InetAddress.getLoopbackAddress();
-    try (var one = new ServerSocket(0, 1, loopback); var two = new ServerSocket(0, 1, loopback)) {
+    try (var one = new ServerSocket(0, 1, loopback);
+        var two = new ServerSocket(0, 1, loopback)) {
       mqttPort = one.getLocalPort();
       httpPort = two.getLocalPort();
     }
