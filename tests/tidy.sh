@@ -224,8 +224,8 @@ first_includes() {
 complain "headers that do not compile alone" \
     "$(files 'base/*.h' 'broker/*.h' 'cluster/*.h' 'storage/*.h' 'plugins/*.h' 'admin/*.h' |
         grep -vxFf <(first_includes) |
-        xargs gcc -std=c23 -D_GNU_SOURCE -I. -I"$(pkg-config --variable=includedir libpq)" \
-            -I"$(deploy/libraft.sh prefix)/include" -fsyntax-only -fmax-errors=1 -x c 2>&1 | grep error:)"
+        xargs "$(deploy/toolchain.sh compiler)" -std=c23 -D_GNU_SOURCE -I. -I"$(pkg-config --variable=includedir libpq)" \
+            -I"$(deploy/libraft.sh prefix)/include" -fsyntax-only -Wfatal-errors -x c 2>&1 | grep error:)"
 
 if [ $bad -gt 0 ]; then
     echo "$bad rules broken"

@@ -8,7 +8,7 @@ Memory is the growth of the node's anonymous pages after the first 300,000 names
 buffers. After the restart, it is all that the node has beyond an empty one.
 
 For the late payments, the state is dropped from the page cache, and each read of it takes 10 ms.
-A bystander meanwhile publishes durable messages, one at a time. This needs root and python3-fusepy.
+A bystander meanwhile publishes durable messages, one at a time. This needs root and fusepy.
 """
 import argparse
 import concurrent.futures

@@ -8,13 +8,13 @@ import os
 import sys
 import time
 
-import fusepy
+import fuse
 
 FILE_FIELDS = "st_atime st_ctime st_gid st_mode st_mtime st_nlink st_size st_uid st_blocks".split()
 DISK_FIELDS = "f_bavail f_bfree f_blocks f_bsize f_ffree f_files f_frsize f_namemax".split()
 
 
-class SlowReads(fusepy.Operations):
+class SlowReads(fuse.Operations):
     def __init__(self, root, flag, delay_s):
         self.root, self.flag, self.delay_s = root, flag, delay_s
 
@@ -64,5 +64,5 @@ class SlowReads(fusepy.Operations):
 
 if __name__ == "__main__":
     directory, mount_point, flag, milliseconds = sys.argv[1:]
-    fusepy.FUSE(SlowReads(directory, flag, float(milliseconds) / 1000), mount_point,
+    fuse.FUSE(SlowReads(directory, flag, float(milliseconds) / 1000), mount_point,
                 foreground=True, big_writes=True)

@@ -56,7 +56,7 @@ def memory(pids):
 def evict_state(pid):
     """Removes a node's LMDB files from the page cache, and no other files. Needs root."""
     libc = ctypes.CDLL(None, use_errno=True)
-    process = os.pidfd_open(pid)
+    process = libc.pidfd_open(pid, 0)
     for start, path in re.findall(r"^(\w+)-.* (/\S+/data\.mdb)$", read(pid, "maps"), re.M):
         size = os.path.getsize(path)
         for at in range(0, size, ADVICE_BYTES_MAX):

@@ -94,7 +94,7 @@ static int start(struct scripted_state *s, const struct avocet_client *client,
 static void tick(void *state)
 {
     static volatile unsigned ticks; /* never two at a time */
-    ticks++;
+    ticks = ticks + 1;
 }
 
 static int http(void *state, const struct avocet_http_request *request,
