@@ -9,7 +9,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from full_node import QUEUE, FullNode
+from full_node import MESSAGES_MAX, QUEUE, FullNode
 from harness import wait_until
 from test_resources import metric
 from test_storage import data, small_disk
@@ -229,6 +229,38 @@ class BadRunTest(FullQueue, unittest.TestCase):
 
     def test_they_wait_for_a_retry(self):
         self.drain("on_reject=retry", "retry_min_s=600")
+
+
+@deep_only
+class BlockedKeyTest(FullQueue, unittest.TestCase):
+    """The jobs of a key that waits for a retry move to a lane of their own."""
+    options = ["storage_map_size 64MiB"]
+    payload = bytes(4000)
+    window = 20
+
+    def block_key(self, bad_jobs):
+        """Returns the consumer, and the number of jobs with other keys."""
+        self.fill_bystander()
+        ctl(self.node, "groups", "set", QUEUE, "declared=true", "ordered=true", "on_reject=retry",
+            "retry_min_s=600")
+        count = self.fill(lambda n: "jobs/bad" if n < bad_jobs else f"jobs/{n}")
+        consumer = self.connect("consumer")
+        consumer.subscribe(QUEUE, 1)
+        reject(consumer, consumer.message(20, ack=False))
+        return consumer, count - bad_jobs
+
+    def test_the_other_keys_arrive(self):
+        consumer, good_jobs = self.block_key(2500)
+        while good_jobs > 0 and consumer.message(20):
+            good_jobs -= 1
+        self.assertEqual(good_jobs, 0, self.diagnosis())
+        self.assert_healthy()
+
+    def test_copies_of_shared_jobs_leave_room_for_checkpoints(self):
+        ctl(self.node, "groups", "set", "$share/audit/jobs/#", "declared=true")
+        self.block_key(MESSAGES_MAX)
+        time.sleep(10)
+        self.assert_healthy()
 
 
 @deep_only

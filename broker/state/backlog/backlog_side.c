@@ -38,7 +38,7 @@ struct head_size backlog_side_share(const struct machine *m,
 
 static bool is_crowded(const struct machine *m, const struct group *g)
 {
-    return backlog_group_is_crowded(m, g) || moves_retries_fill_head(m, g);
+    return backlog_group_is_crowded(m, g) || moves_head_is_blocked(m, g);
 }
 
 static bool take_turn(struct machine *m, const struct group *g, uint64_t now_ms)

@@ -1,6 +1,7 @@
 /* The leader's choice of the jobs that leave a crowded head, in this order:
  * retries that hold up no key, the newest jobs of the large keys, and last the
  * first jobs of keys. Nothing here changes replicated state. */
+#include "base/saturating.h"
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/backlog/sink_hold.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -144,6 +145,7 @@ bool set_aside_propose(const struct machine *m, const struct group *g,
     }
     if (c.list.len == 0 && g->keys != NULL) {
         struct head_size size = backlog_group_refill_size(m, g);
+        size.bytes = min_u64(size.bytes, moves_head_bytes(m));
         uint64_t parts = KEEP_DIVISOR * (groups_key_count(g) + 1);
         const struct head_size keep = {(size.count + parts - 1) / parts,
                                        (size.bytes + parts - 1) / parts};

@@ -65,10 +65,18 @@ static bool has_enough_jobs(const struct machine *m, const struct group *g)
             !has_idle_member(g));
 }
 
-bool moves_retries_fill_head(const struct machine *m, const struct group *g)
+bool moves_head_is_blocked(const struct machine *m, const struct group *g)
 {
-    return !g->policy.ordered &&
-           is_enough(m, g->deferred.count, g->deferred_bytes);
+    return (!g->policy.ordered &&
+            is_enough(m, g->deferred.count, g->deferred_bytes)) ||
+           (g->keys != NULL &&
+            is_enough(m, group_head_count(g), g->waiting_bytes) &&
+            backlog_group_has_more(g) && backlog_group_is_starved(m, g));
+}
+
+uint64_t moves_head_bytes(const struct machine *m)
+{
+    return m->moves.failures_wait ? m->moves.head_bytes : UINT64_MAX;
 }
 
 /* Deleting or replaying its dead letters releases a failing queue. */

@@ -31,8 +31,10 @@ uint64_t moves_round_bytes(const struct machine *m);
 bool moves_wait(const struct machine *m, const struct lane *lane);
 /* The same for a group's main lane, or the stream that it reads. */
 bool moves_group_waits(const struct machine *m, const struct group *g);
-/* Do its retries alone keep the group's main lane waiting? */
-bool moves_retries_fill_head(const struct machine *m, const struct group *g);
+/* Do retries or blocked keys alone keep the group's main lane waiting? */
+bool moves_head_is_blocked(const struct machine *m, const struct group *g);
+/* The size to which the budget shrinks a head; UINT64_MAX if it does not. */
+uint64_t moves_head_bytes(const struct machine *m);
 /* The bytes of jobs that may move from a head to side lanes at once; 0: none.
  * That adds to the data if other receivers share their messages. */
 uint64_t moves_aside_bytes(const struct machine *m);

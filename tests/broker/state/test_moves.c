@@ -157,6 +157,23 @@ Test(moves, retries_leave_a_short_head_to_the_healthy_jobs)
     cr_assert_leq(the_group()->entry_count, 8);
 }
 
+Test(moves, a_blocked_key_leaves_a_short_head_to_the_other_keys)
+{
+    f->at.level = MACHINE_LEVEL_MAX;
+    set_limit("queue_head_max", "4");
+    set_policy("declared=true ordered=true on_reject=retry retry_min_s=600");
+    publish_range(0, JOBS / 2 - 1, "t/a", JOB_BYTES);
+    publish_range(JOBS / 2, JOBS - 1, "t/b", JOB_BYTES);
+    limit(FULL);
+    set_limit("queue_head_max", "1000");
+    consumers[0].answer = reject_first_half;
+    join(0, 1, false);
+    for (unsigned n = 0; n < 60; n++) {
+        pass_ms(1000);
+    }
+    expect_acknowledged(JOBS / 2, JOBS - 1);
+}
+
 static void start_hanging_consumer(void)
 {
     fill("declared=true prefetch=50");
