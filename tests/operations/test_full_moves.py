@@ -244,7 +244,8 @@ class BlockedKeyTest(FullQueue, unittest.TestCase):
         ctl(self.node, "groups", "set", QUEUE, "declared=true", "ordered=true", "on_reject=retry",
             "retry_min_s=600")
         count = self.fill(lambda n: "jobs/bad" if n < bad_jobs else f"jobs/{n}")
-        consumer = self.connect("consumer")
+        consumer = self.connect("worker")
+        self.addCleanup(consumer.close)
         consumer.subscribe(QUEUE, 1)
         reject(consumer, consumer.message(20, ack=False))
         return consumer, count - bad_jobs
@@ -257,7 +258,9 @@ class BlockedKeyTest(FullQueue, unittest.TestCase):
         self.assert_healthy()
 
     def test_copies_of_shared_jobs_leave_room_for_checkpoints(self):
-        ctl(self.node, "groups", "set", "$share/audit/jobs/#", "declared=true")
+        self.payload, self.window = bytes(200_000), 4
+        for name in "audit", "billing":
+            ctl(self.node, "groups", "set", f"$share/{name}/jobs/#", "declared=true")
         self.block_key(MESSAGES_MAX)
         time.sleep(10)
         self.assert_healthy()

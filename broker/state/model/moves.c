@@ -5,6 +5,7 @@
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/side_lanes.h"
 
 #define HEAD_JOBS_MIN 8U
 
@@ -87,9 +88,25 @@ static bool is_held(const struct machine *m, const struct group *g)
            (group_awaits_disk(g) && group_letters(m->lanes, g) != NULL);
 }
 
+static bool has_shared_records(const struct lane *lane)
+{
+    const struct lane_meter *meter = &lane->meter;
+    return meter->current.shared_bytes + meter->earlier.shared_bytes > 0;
+}
+
+/* Jobs whose key has a lane go straight there, so no head paces them. Each is a
+ * further copy while a stream or another receiver has its message. */
+static bool copies_to_key_lanes(const struct group *g)
+{
+    return side_lane_count(g, true) > 0 &&
+           (g->stream.reads ||
+            (g->lane != NULL && has_shared_records(g->lane)));
+}
+
 bool moves_group_waits(const struct machine *m, const struct group *g)
 {
-    return is_held(m, g) || has_enough_jobs(m, g);
+    return is_held(m, g) || has_enough_jobs(m, g) ||
+           (m->moves.asides_wait && copies_to_key_lanes(g));
 }
 
 /* A replay fills the head too, so it keeps pace with the consumers. */
@@ -117,8 +134,9 @@ bool moves_wait(const struct machine *m, const struct lane *lane)
         return false;
     }
     const struct group *g = groups_get(m->groups, lane->owner);
+    if (lane->kind == LANE_GROUP) {
+        return moves_group_waits(m, g);
+    }
     /* The jobs in the head may wait for those in a key's lane. */
-    return lane->kind == LANE_SIDE && lane->side->has_key
-               ? is_held(m, g)
-               : moves_group_waits(m, g);
+    return is_held(m, g) || (!lane->side->has_key && has_enough_jobs(m, g));
 }
