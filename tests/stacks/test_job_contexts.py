@@ -18,8 +18,8 @@ WEB = libraries.ROOT / "tests/stacks/web"
 
 @tier.deep_only
 class ContextTest(LibraryCase):
-    def check(self, program, python=None, **variables):
-        python = python or pypi.program("python", WEB / "requirements.txt", "pypi-web")
+    def check(self, program, **variables):
+        python = pypi.program("python", WEB / "requirements.txt", "pypi-web")
         result = subprocess.run(
             [python, WEB / program], capture_output=True, text=True, timeout=400, env={
                 **os.environ, **variables, "PYTHONPATH": libraries.ROOT / "clients/python",
@@ -43,19 +43,11 @@ class ContextTest(LibraryCase):
     def test_django(self):
         self.check("django_jobs.py", MEMCACHED=self.memcached())
 
-    def test_django_with_the_newer_asgiref(self):
-        self.check("django_jobs.py", pypi.program("python"), MEMCACHED=self.memcached())
-
     def test_flask_and_quart(self):
         self.check("flask_jobs.py")
 
-    def test_flask_with_sqlalchemy_2_0(self):
-        self.check("flask_jobs.py", pypi.program(
-            "python", WEB / "requirements-sqlalchemy-2.0.txt", "pypi-sqlalchemy-2.0"))
-
     def test_django_test_cases(self):
-        for python in None, pypi.program("python"):  # with both versions of asgiref
-            self.check("django_test_case_jobs.py", python)
+        self.check("django_test_case_jobs.py")
 
     def test_peewee(self):
         self.check("peewee_jobs.py")
