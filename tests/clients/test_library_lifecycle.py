@@ -205,7 +205,7 @@ class Lifecycle:
         self.node.api(f"/api/v5/clients/{self.group()['members'][0]['clientid']}", "DELETE")
         client.expect(attempt=2)
         self.assertGreater(time.monotonic() - began, 3)
-        self.assertIn("time limit", client.errors())
+        wait_until(lambda: "time limit" in client.errors(), "the log, which has its own thread")
         self.wait_for_group(unfinished=0)
 
     @tier.deep_only
