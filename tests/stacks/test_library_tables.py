@@ -112,8 +112,8 @@ class OutageTest(TableCase):
     def test_refuse_without_quorum_serves_faststream(self):
         self.assertTrue(self.faststream_survives("refuse_without_quorum true"))
 
-    def test_gmqtt_that_starts_in_an_outage_stops_by_default(self):
-        self.assertFalse(self.new_gmqtt_survives())
+    def test_gmqtt_that_starts_in_an_outage_keeps_trying(self):
+        self.assertTrue(self.new_gmqtt_survives())
 
     def test_refuse_without_quorum_serves_gmqtt(self):
         self.assertTrue(self.new_gmqtt_survives("refuse_without_quorum true"))
