@@ -44,7 +44,8 @@ def call(node, method, path, body=None, token=None, headers=()):
             text = reply.read()
             return reply.status, json.loads(text) if text else None
     except urllib.error.HTTPError as e:
-        text = e.read()
+        with e:
+            text = e.read()
         is_json = e.headers["Content-Type"] == "application/json"
         return e.code, json.loads(text) if is_json else text
 

@@ -183,7 +183,8 @@ class Node:
                 text = reply.read()
                 status = reply.status
         except urllib.error.HTTPError as e:
-            text = e.read()
+            with e:
+                text = e.read()
             status = e.code
         try:
             return status, json.loads(text) if text else None

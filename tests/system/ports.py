@@ -21,7 +21,6 @@ ATTEMPTS = 1000
 FIXED_WAIT_S = 300
 
 _lock = threading.Lock()
-_reservations = []
 _unused = []
 os.register_at_fork(after_in_child=_unused.clear)
 
@@ -55,7 +54,8 @@ def _reserve_blocks(ports):
     held = [_bind(socket.AF_UNIX, f"\0avocet-test-ports-{block}")
             for block in {port // BLOCK_SIZE for port in ports}]
     if all(held):
-        _reservations.extend(held)
+        for reservation in held:
+            reservation.detach()  # its descriptor stays open until the process ends
         return True
     for reservation in filter(None, held):
         reservation.close()
