@@ -115,6 +115,8 @@ class Checkout:
         if libraries and not (self.source / "clients").is_symlink():
             shutil.rmtree(self.source / "clients", ignore_errors=True)
             (self.source / "clients").symlink_to(ROOT / "clients")
+        if libraries:  # the release's pins are for an older Python
+            shutil.copy(ROOT / "tests/stacks/requirements.txt", self.source / "tests/stacks")
         if not (link.parent / "released").is_symlink():  # for tests that build an older release
             (ROOT / "build/released").mkdir(exist_ok=True)
             (link.parent / "released").symlink_to(ROOT / "build/released")

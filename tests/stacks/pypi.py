@@ -15,5 +15,5 @@ def program(name, requirements=REQUIREMENTS, environment="pypi"):
     with outdated(folder, requirements) as stale:
         if stale:
             run(sys.executable, "-m", "venv", folder)
-            run(folder / "bin/pip", "install", "--use-pep517", "--requirement", requirements)
+            run(folder / "bin/pip", "install", "--requirement", requirements)
     return folder / "bin" / name
