@@ -102,15 +102,17 @@ static uint64_t emergency_bytes(const struct space_usage *u, uint64_t reserve)
     return data < BALLAST_FROM ? 0 : min_u64(size, reserve);
 }
 
-/* On a nearly full disk, the file is released step by step, unless another
- * program would take that space. A snapshot that is being staged gets all of
- * it. It returns only with ample space. */
+/* The file is released step by step when the disk is nearly full, or too full
+ * for a failed checkpoint, unless another program would take that space. A
+ * snapshot that is being staged gets all of it. It returns only with ample
+ * space. */
 static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
 {
     if (u->receiving && u->state.disk_free < 2 * reserve) {
         return 0;
     }
-    if (u->state.disk_free < reserve / 2) {
+    uint64_t awaited = u->state_full ? u->growth : 0;
+    if (u->state.disk_free < max_u64(reserve / 2, awaited)) {
         uint64_t needed = u->contested ? 0 : u->pending + u->growth;
         return u->contested && !u->log_full
                    ? u->ballast

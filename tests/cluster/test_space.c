@@ -159,6 +159,19 @@ Test(space, the_ballast_grows_with_the_state_and_goes_when_the_disk_is_full)
     cr_assert_eq(space_assess(&u, true).ballast, 0, "it does not flap");
 }
 
+Test(space, a_checkpoint_that_does_not_fit_gets_the_ballast)
+{
+    struct space_usage u = disk(5000, 5000);
+    u.state.disk_free = SPACE_RESERVE_MAX / 4 * 3;
+    u.ballast = SPACE_RESERVE_MAX;
+    u.growth = SPACE_RESERVE_MAX;
+    cr_assert_eq(space_assess(&u, true).ballast, u.ballast);
+    u.state_full = true;
+    cr_assert_eq(space_assess(&u, true).ballast, 0);
+    u.growth = u.state.disk_free;
+    cr_assert_eq(space_assess(&u, true).ballast, u.ballast, "the map is full");
+}
+
 Test(space, new_messages_do_not_count_on_a_contested_ballast)
 {
     struct space_usage u = disk(5000, 5000);
