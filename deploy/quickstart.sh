@@ -169,7 +169,8 @@ build() {
     "$root/deploy/dependencies.sh" build
     PATH=$("$root/deploy/toolchain.sh" path)
     say "Building, which takes a few minutes at first; the progress is in $home/build.log"
-    (cd "$root" && cmake --preset release >/dev/null &&
+    # An earlier build may have been configured with a compiler that is now too old.
+    (cd "$root" && { cmake --preset release &>/dev/null || cmake --preset release --fresh; } &&
         cmake --build --preset release -j "$(nproc)" -- -s) >"$home/build.log" 2>&1 ||
         { tail -n 30 "$home/build.log" >&2; die "the build failed; see $home/build.log"; }
 }

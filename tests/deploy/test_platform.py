@@ -101,6 +101,16 @@ class PlatformTest(unittest.TestCase):
         self.assertEqual(output("path"), f"{self.dir}\n")
         self.assertEqual(output("install"), "")
 
+    def test_the_quickstart_replaces_a_configuration_with_an_old_compiler(self):
+        (self.dir / "deploy").mkdir()
+        shutil.copy(ROOT / "deploy/quickstart.sh", self.dir / "deploy")
+        self.install_commands({
+            "deploy/supported.sh": "", "deploy/dependencies.sh": "",
+            "deploy/toolchain.sh": f"echo {self.dir}:$PATH",
+            "cmake": 'case $* in *--fresh) exit ;; --build*) echo compiling ;; esac; exit 1'})
+        self.assertIn("compiling", self.refusal(self.dir / "deploy/quickstart.sh", "start",
+                                                AVOCET_QUICKSTART_OFFSET="4700"))
+
     def test_the_scripts_refuse_an_older_ubuntu(self):
         (self.dir / "grep").symlink_to(shutil.which("grep"))
         self.assertRegex(self.refusal_of_dependencies({
