@@ -130,16 +130,22 @@ static uint64_t missing_headroom(const struct space_store *s, uint64_t wanted)
 }
 
 /* Headroom is allocated while there is space, because whatever fills the disk
- * may also be the first to get what the ballast file frees. */
+ * may also be the first to get what the ballast file frees. Without that file,
+ * it is the only defence, so a part of it is better than none. */
 static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
 {
     uint64_t size = emergency_bytes(u, v->reserve);
     uint64_t log = min_u64(size / 4, LOG_RESERVE_MAX);
     uint64_t state =
         max_u64(size / 2, u->contested ? min_u64(u->growth, size) : 0);
-    uint64_t missing =
-        missing_headroom(&u->log, log) + missing_headroom(&u->state, state);
-    bool fits = u->state.disk_free >= v->reserve / 2 + missing;
+    uint64_t kept = v->reserve / 2 + missing_headroom(&u->log, log);
+    uint64_t lacking = saturating_sub(kept + missing_headroom(&u->state, state),
+                                      u->state.disk_free);
+    bool fits = lacking == 0;
+    if (u->ballast == 0 && u->state.disk_free >= kept) {
+        state -= lacking;
+        fits = true;
+    }
     if (!u->receiving && (fits || (u->contested && u->ballast > 0))) {
         v->log_headroom = log;
         v->state_headroom = state;

@@ -172,6 +172,15 @@ Test(space, a_checkpoint_that_does_not_fit_gets_the_ballast)
     cr_assert_eq(space_assess(&u, true).ballast, u.ballast, "the map is full");
 }
 
+Test(space, a_node_without_a_ballast_gets_the_headroom_that_fits)
+{
+    struct space_usage u = disk(5000, 5000);
+    u.state.allocated = u.state.file;
+    u.log.allocated = u.log.file + SPACE_RESERVE_MAX;
+    u.state.disk_free = SPACE_RESERVE_MAX / 4 * 3;
+    cr_assert_eq(space_assess(&u, true).state_headroom, SPACE_RESERVE_MAX / 4);
+}
+
 Test(space, new_messages_do_not_count_on_a_contested_ballast)
 {
     struct space_usage u = disk(5000, 5000);
