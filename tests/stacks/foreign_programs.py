@@ -2,9 +2,7 @@
 import functools
 import json
 import os
-import re
 import shutil
-import unittest
 
 import system_modules  # noqa: F401
 import pypi
@@ -43,20 +41,12 @@ def nestjs_folder():
 
 
 def nestjs():
-    if jvm.run("node", "-p", "process.features.require_module").strip() != "true":
-        raise unittest.SkipTest("NestJS needs Node.js 20.19 or later")
     return ["node", nestjs_folder() / "worker.js"]
-
-
-def require_go(name):
-    if int(re.search(r"go1\.(\d+)", jvm.run("go", "version"))[1]) < 21:
-        raise unittest.SkipTest(f"{name} needs Go 1.21 or later, which can fetch a newer toolchain")
 
 
 @functools.cache
 def telegraf():
     """Telegraf's own program, with only the plugins that the tests use."""
-    require_go("Telegraf")
     program = jvm.ROOT / "build/telegraf" / TELEGRAF_VERSION / "telegraf"
     with jvm.outdated(program.parent, HERE / "foreign_programs.py") as stale:
         if stale:
@@ -68,7 +58,6 @@ def telegraf():
 
 
 def dapr(program):
-    require_go("Dapr")
     folder = jvm.ROOT / "build/dapr"
     with jvm.outdated(folder, *(HERE / "dapr").rglob("*.*")) as stale:
         if stale:

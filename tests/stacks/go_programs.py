@@ -1,16 +1,11 @@
 """Builds a Go module that has one program, and returns the program's path."""
 import os
-import re
-import shutil
-import unittest
 
 import system_modules  # noqa: F401
 from testlib import jvm
 
 
 def go_program(module):
-    if not shutil.which("go") or int(re.search(r"go1\.(\d+)", jvm.run("go", "version"))[1]) < 21:
-        raise unittest.SkipTest("it needs Go 1.21 or later, which can fetch a newer toolchain")
     folder = jvm.ROOT / "build/go" / module.name
     with jvm.outdated(folder, *module.glob("*.*")) as stale:
         if stale:
