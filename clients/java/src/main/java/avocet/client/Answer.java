@@ -25,20 +25,19 @@ record Answer(int code, String reason, Map<String, String> properties) {
 
   /** Reads a result or an error of the MQTT client. Returns null if it has no answer. */
   static Answer of(Object from) {
-    if (from instanceof Mqtt5MessageException error) {
-      return of(error.getMqttMessage());
-    } else if (from instanceof Mqtt5Qos1Result result) {
-      return of(result.getPubAck());
-    } else if (from instanceof Mqtt5PubAck ack) {
-      return of(ack.getReasonCode(), ack.getReasonString(), ack.getUserProperties());
-    } else if (from instanceof Mqtt5ConnAck ack) {
-      return of(ack.getReasonCode(), ack.getReasonString(), ack.getUserProperties());
-    } else if (from instanceof Mqtt5SubAck ack) {
-      return of(ack.getReasonCodes().get(0), ack.getReasonString(), ack.getUserProperties());
-    } else if (from instanceof Mqtt5UnsubAck ack) {
-      return of(ack.getReasonCodes().get(0), ack.getReasonString(), ack.getUserProperties());
-    }
-    return null;
+    return switch (from) {
+      case Mqtt5MessageException error -> of(error.getMqttMessage());
+      case Mqtt5Qos1Result result -> of(result.getPubAck());
+      case Mqtt5PubAck ack ->
+          of(ack.getReasonCode(), ack.getReasonString(), ack.getUserProperties());
+      case Mqtt5ConnAck ack ->
+          of(ack.getReasonCode(), ack.getReasonString(), ack.getUserProperties());
+      case Mqtt5SubAck ack ->
+          of(ack.getReasonCodes().getFirst(), ack.getReasonString(), ack.getUserProperties());
+      case Mqtt5UnsubAck ack ->
+          of(ack.getReasonCodes().getFirst(), ack.getReasonString(), ack.getUserProperties());
+      case null, default -> null;
+    };
   }
 
   private static Answer of(

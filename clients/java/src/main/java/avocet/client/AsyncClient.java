@@ -48,7 +48,7 @@ public final class AsyncClient {
     var client = new AsyncClient(settings);
     return new ApplicationFuture<>(client.network.call(() -> client.publisher.start(false))
         .exceptionallyCompose(error -> failAfter(client.startClosing(), error))
-        .thenApply(ignored -> client));
+        .thenApply(_ -> client));
   }
 
   static AsyncClient connectInBackground(Settings settings) {
@@ -170,7 +170,7 @@ public final class AsyncClient {
 
   private static BatchHandler forOneJob(Handler handler) {
     Objects.requireNonNull(handler, "handler");
-    return jobs -> handler.handle(jobs.get(0));
+    return jobs -> handler.handle(jobs.getFirst());
   }
 
   private CompletableFuture<Void> join(
@@ -304,9 +304,9 @@ public final class AsyncClient {
       closing = ended.exceptionally(hasFailed -> null);
       if (failure == null) {
         network.watch(network.call(() -> stopWorkers()
-            .thenCompose(ignored -> drainLog())
+            .thenCompose(_ -> drainLog())
             .thenComposeAsync(
-                ignored -> Futures.all(List.of(results.close(), closePublisher())), network)
+                _ -> Futures.all(List.of(results.close(), closePublisher())), network)
             .thenRun(() -> {
               network.release();
               ended.complete(null);
@@ -336,10 +336,10 @@ public final class AsyncClient {
     }
     Future<?> deadline = network.after(stopLeftMs() + Consumer.GRACE_MS,
         () -> publisher.abort("close() has reached its deadline"));
-    return closed.whenComplete((ignored, error) -> deadline.cancel(false));
+    return closed.whenComplete((_, _) -> deadline.cancel(false));
   }
 
   private static CompletableFuture<Void> failAfter(CompletableFuture<?> cleanUp, Throwable error) {
-    return cleanUp.thenCompose(ignored -> CompletableFuture.failedFuture(error));
+    return cleanUp.thenCompose(_ -> CompletableFuture.failedFuture(error));
   }
 }

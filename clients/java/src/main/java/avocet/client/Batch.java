@@ -71,7 +71,7 @@ final class Batch {
     List<ItemResult> failed = results.stream().filter(result -> !result.isSuccess()).toList();
     if (!failed.isEmpty()) {
       Log.warning(failed.size() + " of " + results.size() + " items of " + name
-          + "() failed; the first: " + failed.get(0).error().getMessage());
+          + "() failed; the first: " + failed.getFirst().error().getMessage());
     }
   }
 

@@ -19,7 +19,7 @@ record Call<T>(Packet packet, Function<Answer, T> result,
     Optional<String> text = warning.apply(answer);
     text.ifPresent(Log::warning);
     return (text.isPresent() ? Log.flushed() : Futures.done())
-        .thenApply(ignored -> result.apply(answer));
+        .thenApply(_ -> result.apply(answer));
   }
 
   static Call<Outcome> enqueue(Message message, Duration delay, Codec codec) {

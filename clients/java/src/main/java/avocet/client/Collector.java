@@ -89,7 +89,7 @@ final class Collector {
       }
       int half = batch.size() / 2;
       return run(batch.subList(0, half), error)
-          .thenCompose(ignored -> run(batch.subList(half, batch.size()), error));
+          .thenCompose(_ -> run(batch.subList(half, batch.size()), error));
     });
   }
 }

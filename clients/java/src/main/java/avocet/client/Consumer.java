@@ -166,7 +166,7 @@ final class Consumer {
     network.repeatUntil(closed, EXIT_CHECK_INTERVAL_MS,
         () -> Futures.CALLBACKS.execute(() -> inTime.forEach(Invocation::failIfExiting)));
     closed.thenRun(threads::shutdown);
-    Futures.forward(drain().thenCompose(ignored -> disconnect()), closed);
+    Futures.forward(drain().thenCompose(_ -> disconnect()), closed);
   }
 
   private void unlessClosedAfter(long delayMs, Runnable task) {
@@ -214,7 +214,7 @@ final class Consumer {
       Delivery.toReport(interrupted).forEach(delivery -> returns.add(delivery.rejectAbandoned()));
       unstarted.forEach(delivery -> returns.add(delivery.handBack(Delivery.DEADLINE)));
       disconnected = Futures.all(returns).exceptionally(connectionHasEnded -> null)
-          .thenCompose(ignored -> link.close())
+          .thenCompose(_ -> link.close())
           .runAfterBothAsync(Log.flushed(), () -> {}, network);
     }
     return disconnected;
@@ -222,7 +222,7 @@ final class Consumer {
 
   /** No job follows the UNSUBACK. After a reconnect, there is another one to wait for. */
   private CompletableFuture<Void> drain() {
-    return updateMembership().thenCompose(ignored -> {
+    return updateMembership().thenCompose(_ -> {
       boolean preparing = link.current() == null && latest != null && !latest.ended().isDone();
       if (isIdle() && !preparing) {
         return Futures.done();
@@ -246,7 +246,7 @@ final class Consumer {
 
   private CompletableFuture<Void> watchClaims() {
     return Futures.all(claims.awaited().stream().map(Delivery::boundOrLost).toList())
-        .thenCompose(ignored -> updateMembership());
+        .thenCompose(_ -> updateMembership());
   }
 
   /** Returns the jobs that come in place of lost ones, while those handlers have the slots. */
@@ -281,7 +281,7 @@ final class Consumer {
   }
 
   private CompletableFuture<Void> updateMembership(Connection connection) {
-    membership = membership.thenCompose(ignored -> joinOrLeave(connection))
+    membership = membership.thenCompose(_ -> joinOrLeave(connection))
         .exceptionallyAsync(error -> {
           connection.drop(error);
           return null;
@@ -354,7 +354,7 @@ final class Consumer {
       active.put(delivery.identity, delivery);
       network.watch(run(delivery)
           .thenCompose(error -> delivery.finish(error, () -> succeed(delivery)))
-          .handle((ignored, error) -> error).thenAccept(error -> release(delivery, error)));
+          .handle((_, error) -> error).thenAccept(error -> release(delivery, error)));
     }
     if (drained != null && isIdle()) {
       drained.complete(null);
@@ -409,11 +409,11 @@ final class Consumer {
       jobs.forEach(Job::abandon);
       // Leave first, or each failure would bring the next job.
       return watchClaims().thenApply(
-          ignored -> new AvocetException("too many handlers are running past their time limit"));
+          _ -> new AvocetException("too many handlers are running past their time limit"));
     }
     var invocation = new Invocation(
         first -> handler.handle(collector == null ? List.of(first) : jobs),
-        around, deliveries.get(0), jobs.size() == 1, onEnter);
+        around, deliveries.getFirst(), jobs.size() == 1, onEnter);
     var outcome = new CompletableFuture<Throwable>();
     inTime.add(invocation);
     Future<?> limit = network.after(options.limitMs, () -> {

@@ -171,7 +171,7 @@ final class Delivery {
         Map.of("job-attempt", Integer.toString(attempt), "job-started", "false"));
     return connection.publish(packet, () -> {})
         .thenAccept(answer -> answer.requireSuccess(packet.topic()))
-        .whenComplete((ignored, error) -> {
+        .whenComplete((_, error) -> {
           if (error == null) {
             acknowledge();
           } else {
@@ -195,7 +195,7 @@ final class Delivery {
         return interrupted;
       }
       others.remove(others.stream().filter(each -> !each.job.isLastAttempt().orElse(false))
-          .findFirst().orElse(others.get(0)));
+          .findFirst().orElse(others.getFirst()));
     }
     return others;
   }
@@ -230,11 +230,11 @@ final class Delivery {
 
   CompletableFuture<Void> boundOrLost() {
     return lost || !isDetached()
-        ? Futures.done() : changed.thenComposeAsync(ignored -> boundOrLost(), network);
+        ? Futures.done() : changed.thenComposeAsync(_ -> boundOrLost(), network);
   }
 
   private CompletableFuture<Answer> send(Packet packet) {
-    return boundOrLost().thenCompose(ignored -> {
+    return boundOrLost().thenCompose(_ -> {
       if (lost) {
         String why = "the job's connection has ended: "
             + (isDetached() ? connection.ended().join().getMessage() : "stopped");
@@ -298,7 +298,7 @@ final class Delivery {
     if (job.id() != null) {
       progress.properties().put("if-job-unfinished", job.id());
     }
-    return boundOrLost().thenCompose(ignored -> lost ? CompletableFuture.completedFuture(false)
+    return boundOrLost().thenCompose(_ -> lost ? CompletableFuture.completedFuture(false)
         : connection.publish(progress, () -> {}).thenApply(answer -> {
           answer.requireSuccess(progress.topic());
           return true;
@@ -307,7 +307,7 @@ final class Delivery {
 
   /** Tries once: a publisher has chosen the topic, and must not cause a loop of reconnects. */
   private CompletableFuture<Boolean> publishReply(Packet request, String prefix, byte[] payload) {
-    return boundOrLost().thenCompose(ignored -> {
+    return boundOrLost().thenCompose(_ -> {
       String topic = Checks.topic(request.responseTopic());
       Checks.require(topic.startsWith(prefix),
           "its Response Topic '" + topic + "' is not under the replyPrefix '" + prefix + "'");
@@ -326,7 +326,7 @@ final class Delivery {
   /** Returns a failed job to the broker. Fails if a PUBACK could still complete it. */
   private CompletableFuture<Void> report(Throwable error, boolean completed) {
     log(error);
-    return Log.flushed().thenComposeAsync(ignored -> completed || lost || job.id() == null
+    return Log.flushed().thenComposeAsync(_ -> completed || lost || job.id() == null
         ? Futures.done() : retries.assess(job, attempt, error).thenCompose(this::reject), network);
   }
 

@@ -27,7 +27,7 @@ final class Futures {
 
   /** Calls the operation now. If it throws, the future fails. */
   static <T> CompletableFuture<T> attempt(Supplier<CompletableFuture<T>> operation) {
-    return done().thenCompose(ignored -> operation.get());
+    return done().thenCompose(_ -> operation.get());
   }
 
   static Throwable unwrap(Throwable error) {

@@ -64,7 +64,7 @@ final class Link {
     if (!background) {
       Future<?> deadline = network.after(settings.timeoutMs(),
           () -> stop(new UnavailableException("cannot connect: " + problem)));
-      started.whenComplete((ignored, error) -> deadline.cancel(false));
+      started.whenComplete((_, _) -> deadline.cancel(false));
     }
     connect();
   }
@@ -112,7 +112,7 @@ final class Link {
       return;
     }
     Collections.rotate(addresses, 1);
-    Address address = addresses.get(0);
+    Address address = addresses.getFirst();
     int round = attempts++ / addresses.size();
     var connection = new Connection(network);
     latest = connection;
@@ -121,8 +121,8 @@ final class Link {
         .orTimeout(settings.timeoutMs(), TimeUnit.MILLISECONDS)
         .thenComposeAsync(target -> connection.open(target.socket(),
             address.tls() ? settings.tls() : null, target.login(), settings.keepAliveS()), network)
-        .thenCompose(ignored -> prepare.apply(connection));
-    prepared.whenComplete((ignored, error) -> network.execute(() -> {
+        .thenCompose(_ -> prepare.apply(connection));
+    prepared.whenComplete((_, error) -> network.execute(() -> {
       if (error != null) {
         connection.drop(error);
       } else if (!connection.ended().isDone()) {

@@ -137,7 +137,7 @@ final class Log {
     CompletableFuture<Void> drained = written.copy();
     completeIfBlocked(drained);
     return drained.completeOnTimeout(null, Math.min(limitMs, DRAIN_MAX_MS), TimeUnit.MILLISECONDS)
-        .thenApply(ignored -> written.isDone());
+        .thenApply(_ -> written.isDone());
   }
 
   private static void setExitHook(boolean isWanted) {

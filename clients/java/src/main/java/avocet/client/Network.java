@@ -35,7 +35,7 @@ final class Network implements Executor {
 
   /** For a stage that must not fail, and whose error no caller would see. */
   void watch(CompletableFuture<?> stage) {
-    stage.whenComplete((ignored, error) -> {
+    stage.whenComplete((_, error) -> {
       if (error != null) {
         fail(Futures.unwrap(error));
       }
@@ -59,7 +59,7 @@ final class Network implements Executor {
   }
 
   <T> CompletableFuture<T> call(Supplier<CompletableFuture<T>> operation) {
-    return Futures.done().thenComposeAsync(ignored -> operation.get(), loop);
+    return Futures.done().thenComposeAsync(_ -> operation.get(), loop);
   }
 
   Future<?> after(long delayMs, Runnable task) {

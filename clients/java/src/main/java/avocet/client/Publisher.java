@@ -110,7 +110,7 @@ final class Publisher {
   synchronized CompletableFuture<Void> close() {
     closed = closed == null ? Link.CLOSED : closed;
     checkDrained();
-    return drained.thenComposeAsync(ignored -> link.close(), network);
+    return drained.thenComposeAsync(_ -> link.close(), network);
   }
 
   /** Fails the pending calls and all later ones, and disconnects at once. */

@@ -83,7 +83,7 @@ final class Results {
       return Futures.done();
     }
     Future<?> deadline = network.after(CLOSE_MAX_MS, () -> abort(Link.CLOSED));
-    return link.close().whenComplete((ignored, error) -> deadline.cancel(false));
+    return link.close().whenComplete((_, _) -> deadline.cancel(false));
   }
 
   void abort(String why) {
@@ -113,7 +113,7 @@ final class Results {
 
   private void connect() {
     link = new Link(settings, network, Results::requireQuorum, this::useConnection);
-    link.started().whenComplete((ignored, error) -> {
+    link.started().whenComplete((_, error) -> {
       if (error != null && failure == null) {
         giveUpLink(error);
       }
