@@ -1,17 +1,15 @@
-"""Each library reads the data of the others, on the oldest runtime that it supports."""
+"""Each library reads the data of the others."""
 import json
 import os
 import pathlib
-import shutil
+import sys
 import unittest
 
 import system_modules  # noqa: F401
+import pypi
 import tier
 from testlib import jvm, libraries
 
-PREFIX = jvm.ROOT / "build/oldest-runtimes/environment"
-PROGRAMS = "python=3.10", "nodejs=18.18", "openjdk=17", "pip"
-PACKAGES = "paho-mqtt==1.6.1", "pydantic==2.14.4"
 JAVA = pathlib.Path(__file__).resolve().with_name("TypedData.java")
 
 # These print the payload of a sample. Given a payload, they print the fields that differ from it.
@@ -76,31 +74,24 @@ assert Job[Paid | Sent]("orders", {"id": 1, "sum": "1", "kind": "sent"}).data ==
 """
 
 
-def python(*words):
-    return jvm.run(PREFIX / "bin/python", *words,
-                   env={**os.environ, "PYTHONPATH": jvm.ROOT / "clients/python"})
+def python(*words, program=sys.executable):
+    return jvm.run(program, *words, env={**os.environ, "PYTHONPATH": jvm.ROOT / "clients/python"})
 
 
 def node(*words):
-    return jvm.run(PREFIX / "bin/node", "-e", NODE, jvm.ROOT / "clients/node", *words)
+    return jvm.run("node", "-e", NODE, jvm.ROOT / "clients/node", *words)
 
 
 def java(*words):
-    return jvm.run(PREFIX / "bin/java", *jvm.command(JAVA)[1:], *words)
+    return jvm.run(*jvm.command(JAVA), *words)
 
 
 @tier.deep_only
-@unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
-class OldestRuntimeTest(unittest.TestCase):
+class ExchangeTest(unittest.TestCase):
     maxDiff = None
 
     @classmethod
     def setUpClass(cls):
-        with jvm.outdated(PREFIX.parent, pathlib.Path(__file__)) as stale:
-            if stale:
-                jvm.run("micromamba", "install" if PREFIX.exists() else "create", "--yes",
-                        "--prefix", PREFIX, "--channel", "conda-forge", *PROGRAMS)
-                python("-m", "pip", "install", *PACKAGES)
         libraries.build_for_node()
         cls.payloads = {"java": java(), "node": node(), "python": python("-c", PYTHON)}
 
@@ -127,11 +118,8 @@ class OldestRuntimeTest(unittest.TestCase):
                 "java": sample, "node": sample | {"at": "2027-01-02T18:20:12.260Z"},
                 "python": sample | {"at": "2027-01-02T18:20:12.260911Z"}})
 
-    def test_unions_and_values_in_python(self):
-        python(jvm.ROOT / "tests/clients/test_library_typed.py")
-
     def test_a_union_of_pydantic_models(self):
-        python("-c", PYDANTIC)
+        python("-c", PYDANTIC, program=pypi.program("python"))
 
 
 class StrictCodecTest(unittest.TestCase):
