@@ -65,4 +65,4 @@ class SlowReads(fuse.Operations):
 if __name__ == "__main__":
     directory, mount_point, flag, milliseconds = sys.argv[1:]
     fuse.FUSE(SlowReads(directory, flag, float(milliseconds) / 1000), mount_point,
-                foreground=True, big_writes=True)
+              foreground=True, big_writes=True)

@@ -167,8 +167,9 @@ static bool confirms_batch(struct job_window *w, uint32_t now_ms,
         response_ms = now_ms - w->silent_ms;
     }
     bool is_prompt = response_ms < w->batch_response_ms;
+    w->batch_run += is_prompt;
     if (is_prompt &&
-        (++w->batch_run < BATCH_RUN || w->batch_run < w->batch_min)) {
+        (w->batch_run < BATCH_RUN || w->batch_run < w->batch_min)) {
         return false;
     }
     w->batch_run = 0;

@@ -226,7 +226,7 @@ Test(grow, only_a_member_that_is_down_moves_and_only_to_a_free_address)
     cr_assert_eq(core_member_move(leader, id, "new:1"), 0);
     run(100);
     cr_assert_eq(core_member_move(leader, id, "new:1"), 0);
-    cr_assert_str_eq(member_of(id).address, "new:1");
+    cr_assert_eq(strcmp(member_of(id).address, "new:1"), 0);
     cr_assert(member_of(id).voter);
 }
 
@@ -246,7 +246,7 @@ Test(grow, listed_replicas_serve_and_never_cost_the_quorum)
     install_snapshots();
     assert_all_serve();
     cr_assert(member_of(2).replica && !member_of(2).voter);
-    cr_assert_str_eq(member_of(2).address, "node2:1");
+    cr_assert_eq(strcmp(member_of(2).address, "node2:1"), 0);
     cr_assert_eq(propose(3, 7), 0);
     run(20);
     cr_assert_eq(nodes[3].last_cookie, 7);
