@@ -189,9 +189,10 @@ static void add_tenant(struct machine *m, struct machine_at *at)
     tenant_encode(&value, &(struct tenant){.shared_names = true,
                                            .member_count = 2,
                                            .members[1].name = bytes_str("u")});
-    struct command commands[3] = {
-        {.type = COMMAND_SETTING,
-         .setting = {bytes_str(TENANT_SETTING "t"), buf_bytes(&value)}}};
+    struct command commands[3];
+    commands[0] = (struct command){
+        .type = COMMAND_SETTING,
+        .setting = {bytes_str(TENANT_SETTING "t"), buf_bytes(&value)}};
     for (size_t i = 0; i < 2; i++) {
         commands[1 + i] = (struct command){
             .type = COMMAND_PUBLISH,

@@ -6,6 +6,7 @@ static void run_persist(struct run *run)
     stage_subscribe(run);
     set_phase(PH_DISC);
     sleep_ns(300000000);
+    /* NOLINTNEXTLINE(bugprone-command-processor): the user's command */
     if (cf.before && system(cf.before)) {
         die("--before failed");
     }

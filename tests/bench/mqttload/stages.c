@@ -93,6 +93,7 @@ void stage_replay(struct run *run, int phase)
         for (uint32_t i = 0; i < cf.P; i++) {
             conns_[cf.S + i].st = ST_CLOSED;
         }
+        /* NOLINTNEXTLINE(bugprone-command-processor): the user's command */
         int rc = system(cf.between);
         if (rc) {
             fprintf(stderr, "mqttload: --between gave %d\n", rc);
