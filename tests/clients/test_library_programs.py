@@ -558,6 +558,8 @@ class PackageTest(ProgramCase):
         self.run_here("npm", "install", "--prefix", ".", "--prefer-offline", "--no-audit",
                       *self.folder.glob("*.tgz"))
         self.check_example("node", ["node"], "shop.mjs")
+        # As under Jest, whose require() loads no ES modules.
+        self.run_here("node", "--no-require-module", "-e", "require('avocet-client')")
         self.run_here(CLIENTS / "node/node_modules/.bin/tsc", "--strict", "--checkJs", "--noEmit",
                       "--module", "node16", "--lib", "es2020", "--types", "node", "shop.mjs")
         (self.folder / "typed.mts").write_text("""
