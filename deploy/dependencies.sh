@@ -34,7 +34,8 @@ command -v gcc >/dev/null || test_packages+=(gcc) # for the manual's commands
 ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs btrfs-progs mount systemd
     systemd-container man-db valgrind chromium chromium-driver kcat restic shellcheck lintian
     clang-22 libclang-rt-22-dev llvm-22 clang-format-22 clang-tidy-22 libpaho-mqtt-dev
-    python3-paho-mqtt node-mqtt libmqtt-client-java golang-github-eclipse-paho.mqtt.golang-dev)
+    python3-paho-mqtt python3-psycopg node-mqtt libmqtt-client-java
+    golang-github-eclipse-paho.mqtt.golang-dev)
 ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb memcached)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)
