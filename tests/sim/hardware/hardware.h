@@ -58,7 +58,8 @@ struct hardware_write {
 
 /* One direction of a connection, and what has arrived from the other one. */
 struct hardware_link {
-    uint64_t life; /* sim_link.life that the queue belongs to */
+    uint64_t now_ms; /* the latest time that the queue has seen */
+    uint64_t life;   /* sim_link.life that the queue belongs to */
     bool open, overflowed;
     struct link_queue queue;
     struct buf input; /* the start of an incomplete frame */

@@ -49,6 +49,14 @@ static struct hardware_link *link_to(struct sim_node *n, uint64_t peer)
     return l;
 }
 
+/* A slow simulated clock steps back once a second, which a real one never does.
+ * The queue would reject an echo as coming from the future. */
+static uint64_t link_now_ms(const struct sim_node *n, struct hardware_link *l)
+{
+    l->now_ms = max(l->now_ms, sim_boot_ms(n));
+    return l->now_ms;
+}
+
 static uint64_t waiting(void *ctx, uint64_t peer)
 {
     const struct hardware_link *l = link_to(ctx, peer);
@@ -108,7 +116,7 @@ static void flush(struct sim_node *n, uint64_t peer)
     uint64_t socket_us =
         SOCKET_BYTES * SIM_SECOND / rate_between(s, n->id, peer);
     while (link_queue_is_ready(&l->queue) && l->idle_at < s->now + socket_us) {
-        struct bytes next = link_queue_peek(&l->queue, sim_boot_ms(n));
+        struct bytes next = link_queue_peek(&l->queue, link_now_ms(n, l));
         next.len = min(next.len, SOCKET_BYTES);
         transmit(n, peer, next);
         link_queue_consume(&l->queue, next.len);
@@ -163,7 +171,7 @@ void hardware_link_receive(struct sim_node *n, const struct sim_event *e)
         .frame = on_frame, .progress = on_fragment, .ctx = &arrival};
     buf_add(&l->input, e->data.data, e->data.len);
     long used = link_queue_receive(&l->queue, buf_bytes(&l->input),
-                                   sim_boot_ms(n), &receiver);
+                                   link_now_ms(n, l), &receiver);
     if (used < 0) {
         sim_fail("node %d rejects the stream from node %d", (int)n->id,
                  (int)e->peer);
