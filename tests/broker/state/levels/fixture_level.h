@@ -12,6 +12,7 @@
 
 #include <criterion/criterion.h>
 #include <stdlib.h>
+#include <string.h>
 
 static inline bool is_current_run(void)
 {
@@ -32,7 +33,11 @@ static inline bool is_current_run(void)
 /* Call this before an entry is applied. */
 static inline void fixture_next_entry(struct machine_at *at)
 {
-    bool rises = criterion_current_test->data->description != NULL;
+    /* Criterion's copy of these options is not aligned. */
+    struct criterion_test_extra_data options;
+    memcpy(&options, (const void *)criterion_current_test->data,
+           sizeof options);
+    bool rises = options.description != NULL;
     at->index++;
     if (is_current_run()) {
         at->level = MACHINE_LEVEL_MAX;
