@@ -60,7 +60,7 @@ def c_library(name, library, silent=()):
         {"tcp": ("tcp", "mqtt"), "tls": ("ssl", "mqtts"), "ws": ("ws",),
          "wss": ("wss",)},
         ["{build}/" + name],
-        build=["gcc", "-std=c17", "-D_GNU_SOURCE", "-Wall", "-Wextra",
+        build=["gcc", "-D_GNU_SOURCE", "-Wall", "-Wextra",
                "-Werror", "-O1", "-g", "{source}", "-o", "{build}/" + name,
                "-l" + library], silent=silent)
 

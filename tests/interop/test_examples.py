@@ -147,7 +147,7 @@ class ConsumerTest(unittest.TestCase):
 
     def c(self):
         program = self.dir / "consumer"
-        subprocess.run(["gcc", "-std=c17", "-D_DEFAULT_SOURCE", "-Wall",
+        subprocess.run(["gcc", "-D_DEFAULT_SOURCE", "-Wall",
                         "-Wextra", "-Werror", "-pthread", "-o", program,
                         EXAMPLES / "consumer.c", "-lpaho-mqtt3c"], check=True,
                        timeout=60)

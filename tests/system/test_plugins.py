@@ -217,7 +217,7 @@ SILENT_NAMES = b"""
 int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
                 struct addrinfo **found)
 {
-    int (*real)() = dlsym(RTLD_NEXT, "getaddrinfo");
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
     if (host == NULL || strcmp(host, "silent.test") != 0) {
         return real(host, port, hints, found);
     }

@@ -2,7 +2,7 @@
  * mqttload - an MQTT load generator and delivery checker.
  *
  * One process, epoll, one or more threads.  MQTT 3.1.1 and 5.0, QoS 0/1/2,
- * plain TCP or TLS.  C11, libc and (optionally) OpenSSL only.
+ * plain TCP or TLS. It needs libc and (optionally) OpenSSL only.
  *
  * Every message carries a 16 byte header (send time, flow, sequence number),
  * so that losses, duplicates, reordering and end-to-end latency are measured
