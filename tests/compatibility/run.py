@@ -35,6 +35,8 @@ INVALID = (
     # These wait for the release's feature level, and their upgrade now reaches a higher one.
     "UpgradeTest.test_an_older_rule_applies_once_it_is_saved_again",
     "UpgradeTest.test_a_repeated_payment_does_not_pay_the_next_order_of_that_name",
+    # Its stand-in for the name server is not valid C23.
+    "SilentNamesTest.test_nobody_waits_for_it_nor_does_a_reload",
     # These start an earlier release, or hold a feature level at which no node serves any longer.
     "UpgradeTest.test_no_node_is_used_before_the_last_one_is_upgraded",
     "UpgradeTest.test_the_backlog_is_sent_and_a_removed_bridge_stops_collecting",
