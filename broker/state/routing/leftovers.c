@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #define ABSENCE_SCALE 1000000U
+#define RESTART_MS    1000U
 
 struct candidate {
     struct group *group;
@@ -15,12 +16,13 @@ struct candidate {
 };
 
 /* The part of its life for which it has had no consumer. That is small both for
- * a service that has run for long, and for one that has only just left. */
+ * a service that has run for long, and for one that has only just left. Every
+ * group is away for a restart at least, or one that left now would be first. */
 static uint64_t absence_of(const struct group *g, uint64_t now_ms)
 {
     uint64_t absent_ms = saturating_sub(now_ms, g->left_ms);
     uint64_t life_ms = saturating_sub(now_ms, g->life.first_worker_ms);
-    return absent_ms * ABSENCE_SCALE / (life_ms + 1);
+    return (absent_ms + RESTART_MS) * ABSENCE_SCALE / (life_ms + RESTART_MS);
 }
 
 static int compare_need(const void *a, const void *b)

@@ -329,6 +329,21 @@ Test(shared_queues, many_services_can_restart_under_load)
     cr_assert_eq(count_storing(), LEFTOVERS_PER_TOPIC);
 }
 
+Test(shared_queues, leftovers_of_this_instant_give_way_to_a_service)
+{
+    set_limit("queue_head_max", "4");
+    visit(GROUP, 1, DAY_MS);
+    f->at.stamp_ms += 10000;
+    for (unsigned i = 0; i < 3 * LEFTOVERS_PER_TOPIC; i++) {
+        char name[48];
+        (void)snprintf(name, sizeof name, "$share/pod%u/t/#", i);
+        visit(name, 1, 0);
+    }
+    (void)publish_burst(40);
+    cr_assert_eq(count_storing(), LEFTOVERS_PER_TOPIC);
+    cr_assert(the_group()->durable);
+}
+
 Test(shared_queues, further_leftovers_give_way_to_a_service)
 {
     set_limit("queue_head_max", "4");
