@@ -2,7 +2,8 @@
 
     launcher.py FILE [ARGUMENT...]
 
-The variable LEFT_OUT can name further tests as CLASS.TEST, separated by spaces."""
+The variable LEFT_OUT can name further tests as CLASS.TEST, separated by spaces. ONLY selects
+tests in the same way; unlike an argument, it also finds classes that the file generates."""
 import os
 import runpy
 import sys
@@ -16,11 +17,13 @@ LEFT_OUT = {
     "FileTest.test_cluster_lines_without_effect_are_told",
     *os.environ.get("LEFT_OUT", "").split(),
 }
+ONLY = set(os.environ.get("ONLY", "").split())
 
 
 def selected_tests(case):
     return [name for name in unittest.TestLoader().getTestCaseNames(case)
-            if LEFT_OUT.isdisjoint({name, f"{case.__name__}.{name}"})]
+            if LEFT_OUT.isdisjoint({name, f"{case.__name__}.{name}"})
+            and (not ONLY or f"{case.__name__}.{name}" in ONLY)]
 
 
 if __name__ == "__main__":

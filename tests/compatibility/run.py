@@ -139,12 +139,13 @@ class Checkout:
         env = dict(os.environ, AVOCETD=str(BUILD / "admin/avocetd"), AVOCET_BUILD=str(BUILD),
                    WRONG_CLOCK=str(BUILD / "tests/libwrong_clock.so"),
                    AVOCET_TEST_TIER="deep" if tier.DEEP or cases else "first",
-                   AVOCET_TEST_SEED="1", LEFT_OUT=" ".join([*INVALID, *without]))
+                   AVOCET_TEST_SEED="1", LEFT_OUT=" ".join([*INVALID, *without]),
+                   ONLY=" ".join(cases))
         if file == "clients/test_library_programs.py":
             # It expects pip, setuptools and Paho in a new environment with the system's packages.
             env["PYTHONPATH"] = sysconfig.get_path("purelib")
         with log.open("w") as out, subprocess.Popen(
-                [sys.executable, LAUNCHER, self.source / "tests" / file, "-v", *cases],
+                [sys.executable, LAUNCHER, self.source / "tests" / file, "-v"],
                 cwd=self.source, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
                 process_group=0) as test:
             deadline = time.monotonic() + TIMEOUT_S
