@@ -38,7 +38,6 @@ INVALID = (
     # Its stand-in for the name server is not valid C23.
     "SilentNamesTest.test_nobody_waits_for_it_nor_does_a_reload",
     # These start an earlier release, or hold a feature level at which no node serves any longer.
-    "UpgradeTest.test_no_node_is_used_before_the_last_one_is_upgraded",
     "UpgradeTest.test_the_backlog_is_sent_and_a_removed_bridge_stops_collecting",
     "ReleasedBridgeTest.test_nothing_arrives_twice_after_outages_of_the_remote_cluster",
     "BridgeTest.test_an_outgoing_message_is_kept_at_level_4",
@@ -62,6 +61,7 @@ INVALID = (
     "FaultyReleaseTest.test_it_fails_each_program",
     "FaultyReleaseTest.test_it_fails_a_load_like_each_program_among_the_first_1000_seeds",
 )
+INVALID_FILES = ("clients/test_library_upgrade.py",)  # it builds 0.3.0 when it is loaded
 TIMEOUT_S = 1200
 NO_TESTS = 5  # the exit status of unittest
 WHOLE_FILE = "(the whole file)"
@@ -128,8 +128,9 @@ class Checkout:
 
     def files(self):
         tests = self.source / "tests"
-        return [str(path.relative_to(tests)) for pattern in self.patterns
-                for path in sorted(tests.glob(pattern))]
+        found = (str(path.relative_to(tests)) for pattern in self.patterns
+                 for path in sorted(tests.glob(pattern)))
+        return [file for file in found if file not in INVALID_FILES]
 
     def result_path(self, file):
         return (self.home / "results" / file).with_suffix(".json")
