@@ -117,6 +117,8 @@ class Checkout:
         if libraries and not (self.source / "clients").is_symlink():
             shutil.rmtree(self.source / "clients", ignore_errors=True)
             (self.source / "clients").symlink_to(ROOT / "clients")
+            jvm = self.source / "tests/testlib/jvm.py"  # it also compiles today's library
+            jvm.write_text(jvm.read_text().replace('"--release", "17"', '"--release", "25"'))
         if libraries:  # the release's pins are for an older Python
             shutil.copy(ROOT / "tests/stacks/requirements.txt", self.source / "tests/stacks")
         if not (link.parent / "released").is_symlink():  # for tests that build an older release
