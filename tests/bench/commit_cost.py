@@ -16,10 +16,10 @@ import sys
 import tempfile
 
 import brokers
+import loads
 import zones
 
 LOAD = ["pub-sub", "--persistent", "-P", "16", "-S", "16", "-q", "1", "-s", "128"]
-FULL_SPEED = ["-w", "256", "--credit", "4096"]
 
 
 def device_counters():
@@ -48,7 +48,7 @@ def measure(name, count, rate, seconds, workers=1, env=None):
         os.sync()
         writes, written = device_counters()
         began_us = [thread_cpu_us(node, "cluster") for node in nodes]
-        result = brokers.load(LOAD + (["-r", str(rate)] if rate else FULL_SPEED), nodes,
+        result = brokers.load(LOAD + (["-r", str(rate)] if rate else loads.FULL_SPEED), nodes,
                               core="", seconds=seconds)
         writes_after, written_after = device_counters()
         cluster_us = [thread_cpu_us(node, "cluster") - us for node, us in zip(nodes, began_us)]

@@ -9,7 +9,7 @@
 A ratio is the median of the ratios of the pairs of rounds. Noise alone can make a short load look
 5 % worse, so the time that remains goes into more rounds of such loads, and all rounds count. The
 exit status is 1 if a figure is still more than 5 % worse, or if a load failed or was left out.
-Nodes on loopback have one worker each, because they share the cores. The zones need root."""
+Nodes on loopback have one worker each, except for the queue. The zones need root."""
 import argparse
 import collections
 import contextlib
@@ -41,6 +41,10 @@ OTHER_LOADS = [
     "shared group of 10 in memory, QoS 1", "TLS 1.3, point to point, QoS 1", "5,000 to one, QoS 1",
     "5,000 to a group of 8 in memory, QoS 1", "one to 5,000, QoS 1",
     "16 to 5,000 persistent sessions, QoS 1"]
+QUEUE_LOADS = {"six consumers, 128 B": loads.FULL_SPEED,
+               "60 consumers, 1 kB": [*loads.FULL_SPEED, "-S", "60", "-s", "1000"],
+               "5,000/s": ["-r", "5000"],
+               "one at a time": [*loads.ALONE, "-P", "1"]}
 # In TLS 1.2, the list of groups must also have the curve of the certificate.
 TLS_VERSIONS = {"1.2": ["--tls", "--insecure", "--tls12", "--group", "X25519:P-256"],
                 "1.3": loads.TLS}
@@ -131,6 +135,16 @@ def on_cluster(title, arguments, count, args):
     return Comparison(title, measure, args.rounds)
 
 
+def on_queue(title, args):
+    def measure(name):
+        arguments = [*loads.GROUP, "--queue", *QUEUE_LOADS[title]]
+        with brokers.cluster(3, name, workers=0) as nodes:
+            result = brokers.load(arguments, nodes, core="", seconds=args.seconds)
+        return {"messages/s": result["delivered_per_s"], CPU: result["cpu_us_per_delivered"],
+                MEDIAN: result["latency_us"]["p50"] / 1000}
+    return Comparison("queue, 3 nodes, " + title, measure, args.rounds)
+
+
 def on_one_core(load, args):
     def measure(name):
         once = types.SimpleNamespace(rounds=1, seconds=args.other_seconds)
@@ -146,6 +160,7 @@ def comparisons(args):
     yield across_zones(args)
     yield join(args)
     yield on_cluster("durable group, 3 nodes", backlog.DURABLE_LOADS["group"], 3, args)
+    yield from (on_queue(title, args) for title in QUEUE_LOADS)
     yield on_cluster("durable fan-out to 10, 1 node", backlog.fanout_load(10), 1, args)
     yield from (on_one_core(load, args) for load in loads.LOADS + loads.DEVICES + TLS_LOADS
                 if args.all or load.title in OTHER_LOADS)

@@ -184,7 +184,10 @@ DURABLE = ["pub-sub", "-q", "1", "-s", "128", "--persistent", "-V", "5",
            "--recv-max", "1000"]
 Durable = namedtuple("Durable", "title arguments nodes publishers")
 PAIRS = ["-P", "16", "-S", "16"]
-FAST = PAIRS + ["-w", "256", "--credit", "4096"]
+FULL_SPEED = ["-w", "256", "--credit", "4096"]
+FAST = PAIRS + FULL_SPEED
+# Clean sessions. A later option replaces an earlier one.
+GROUP = ["share", "-q", "1", "-s", "128", "-V", "5", "-P", "6", "-S", "6", "-t", "1"]
 ALONE = ["-w", "1", "--credit", "1"]
 DURABLES = [
     Durable("as fast as it goes, 16 pairs", FAST, 1, None),
