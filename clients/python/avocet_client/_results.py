@@ -9,8 +9,7 @@ import json
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from ._connection import FAILURE, SUBSCRIBE, UNSUBSCRIBE, Answer, Connection, Message, Request
