@@ -10,6 +10,7 @@ import contextlib
 import math
 import os
 import pathlib
+import signal
 import subprocess
 import time
 from collections.abc import Sequence
@@ -28,6 +29,7 @@ FIRST_GUESS_PER_S = 20_000  # for the warm-up, which may miss its due time
 MARGIN = 1.3  # on the time that scheduling is expected to take
 QUIET_S = 1  # at least, between the last call and the due time
 TRIES_MAX = 4
+REPLICATION_TIMEOUT_S = 120
 
 Result = dict[str, float]
 Driver = subprocess.Popen[str]
@@ -95,6 +97,15 @@ class System:
                                     / (result["burst_s"] * (os.cpu_count() or 1)))
         return result if in_time else None
 
+    def accepts_without(self, *pids: int) -> bool:
+        """Is a time-out acknowledged while these servers are frozen?"""
+        with contextlib.ExitStack() as stack:
+            for pid in pids:
+                stack.callback(os.kill, pid, signal.SIGCONT)
+                os.kill(pid, signal.SIGSTOP)
+                os.waitid(os.P_PID, pid, os.WSTOPPED)
+            return ask(self.shop, "probe") == [1]
+
     def measure(self, count: int) -> Result:
         for _ in range(TRIES_MAX):
             if result := self.play(count):
@@ -111,27 +122,45 @@ def start_avocet(stack: contextlib.ExitStack, command: list[str], nodes: int,
                   [*command, port, keyload.USER, keyload.PASSWORD], options)
 
 
-def start_rocketmq(stack: contextlib.ExitStack, command: list[str],
+def check_replication(system: System, slaves: list[int]) -> None:
+    """Either slave is enough for an acknowledgement, and the master alone is not."""
+    for slave in slaves:
+        brokers.wait_until(lambda: system.accepts_without(slave), REPLICATION_TIMEOUT_S,
+                           "the other slave replicates")
+    assert not system.accepts_without(*slaves), "RocketMQ's master waits for no slave"
+
+
+def start_rocketmq(stack: contextlib.ExitStack, command: list[str], count: int,
                    options: argparse.Namespace) -> System:
-    server = stack.enter_context(rocketmq_server.rocketmq({
+    server = stack.enter_context(rocketmq_server.rocketmq(count, {
         "maxTransferCountOnMessageInMemory": options.pull,
         **dict(setting.split("=", 1) for setting in options.setting)}))
-    return System(stack, f"RocketMQ {rocketmq_server.version()}, one broker", server.pids,
-                  [*server.client_flags, *command, server.port, options.pull], options)
+    title = {1: "one broker", 3: "three brokers"}[count]
+    system = System(stack, f"RocketMQ {rocketmq_server.version()}, {title}", server.pids,
+                    [*server.client_flags, *command, server.port, options.pull], options)
+    if count > 1:
+        check_replication(system, server.pids[2:])
+    return system
 
 
-def measure(options: argparse.Namespace) -> dict[str, list[Result]]:
-    """Returns the results of alternating rounds by the system's title. RocketMQ is the last."""
+def compare(count: int, options: argparse.Namespace) -> dict[str, list[Result]]:
+    """Returns the results of alternating rounds with so many servers, by the system's title."""
     ours = driver_command("AvocetDriver", jvm.library())
     theirs = driver_command("RocketDriver", rocketmq_server.class_path())
     with zones.private_network(), contextlib.ExitStack() as stack:
-        systems = [start_avocet(stack, ours, nodes, options) for nodes in options.nodes]
-        systems.append(start_rocketmq(stack, theirs, options))
+        systems = [start_avocet(stack, ours, count, options),
+                   start_rocketmq(stack, theirs, count, options)]
         for system in systems:
             system.play(options.timeouts)
         rounds = [[system.measure(options.timeouts) for system in systems]
                   for _ in range(options.rounds)]
     return {system.title: list(results) for system, results in zip(systems, zip(*rounds))}
+
+
+def measure(options: argparse.Namespace) -> dict[str, list[Result]]:
+    """One size runs at a time, so that few idle servers share the cores."""
+    return {title: results for count in options.nodes
+            for title, results in compare(count, options).items()}
 
 
 def parse_options(words: Sequence[str] | None = None) -> argparse.Namespace:
@@ -140,12 +169,12 @@ def parse_options(words: Sequence[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--calls", type=int, default=1024, help="in flight, while scheduling")
     parser.add_argument("--concurrency", type=int, default=100, help="handlers at once")
-    parser.add_argument("--nodes", type=int, nargs="*", choices=(1, 3), default=(3, 1),
-                        help="the sizes of Avocet's clusters")
+    parser.add_argument("--nodes", type=int, nargs="+", choices=(1, 3), default=(1, 3),
+                        help="the numbers of Avocet's nodes and of RocketMQ's brokers")
     parser.add_argument("--pull", type=int, default=1024,
                         help="messages in one pull from RocketMQ, whose own default is 32")
     parser.add_argument("--setting", action="append", default=[], metavar="KEY=VALUE",
-                        help="for RocketMQ's broker; repeatable")
+                        help="for RocketMQ's brokers; repeatable")
     return parser.parse_args(words)
 
 

@@ -1,7 +1,10 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.BitSet;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
@@ -9,7 +12,7 @@ import java.util.function.Consumer;
 
 /**
  * One process of java_race.py, for either product. It reads a command from each line of its input,
- * and answers with a line of numbers. Any error ends it.
+ * and answers with a line of numbers. Any error ends it, except the refusal of a probe.
  */
 abstract class Driver {
   private static final int PAYLOAD_BYTES = 100;
@@ -46,6 +49,9 @@ abstract class Driver {
       case "expect" -> expect(Integer.parseInt(words[1]));
       case "schedule" -> scheduleAll(Integer.parseInt(words[1]), Integer.parseInt(words[2]),
           Long.parseLong(words[3]), Integer.parseInt(words[4]));
+      case "probe" -> {
+        return isAccepted() ? "1" : "0";
+      }
       case "await" -> {
         return awaitAll();
       }
@@ -68,6 +74,14 @@ abstract class Driver {
     if (failure.get() != null) {
       throw new IllegalStateException("a time-out was not stored", failure.get());
     }
+  }
+
+  /** Tries to store a time-out that is not due during the run. */
+  private boolean isAccepted() throws Exception {
+    var answer = new CompletableFuture<Boolean>();
+    long dueS = Instant.now().plus(Duration.ofDays(1)).getEpochSecond();
+    schedule(0, payloadOf(0), dueS, error -> answer.complete(error == null));
+    return answer.get();
   }
 
   private static byte[] payloadOf(int order) {
