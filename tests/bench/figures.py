@@ -211,6 +211,16 @@ def across_zones(options):
     return durable_table({"Three zones": 3}, True, options)
 
 
+def shared_group(options):
+    yield ["System" + on_other_machine(), "Messages/s", "CPU",
+           f"At {queue_cost.PACED_PER_S:,}/s: median", "CPU"]
+    for servers, count in ("One node", 1), ("Three nodes", 3):
+        found = queue_cost.measure(count, LONG_ROUNDS * options.seconds, options.rounds)
+        for title, results in found.items():
+            per_s, *times_us = brokers.medians(results).values()
+            yield [f"{servers}: {title}", rounded(per_s), *map(duration, times_us)]
+
+
 def devices(options):
     yield ["Traffic", "CPU", "Median latency", "Mosquitto: CPU", "Mosquitto: median latency"]
     for load in loads.DEVICES:
@@ -402,8 +412,8 @@ def library_race(options):
            "Orders/s", "BullMQ: orders/s", "CPU: library; servers", "BullMQ: library; Redis"]
     for language in race.DRIVERS:
         for calls in race.CALLS:
+            sizes = (3, 1) if calls < max(race.CALLS) else (3,)
             # One call at a time builds up no backlog, so a shorter round is enough.
-            sizes = (3, 1) if calls == 1 else (3,)
             *clusters, theirs = race.measure(language, calls, min(calls, 2) * options.seconds,
                                              options.rounds, *sizes)
             for note, ours in zip(("", ", one node"), clusters):
@@ -455,10 +465,6 @@ def features(options):
     yield ["Feature", "Result"]
     seconds = 2 * options.seconds  # so that keys expire, too
     yield with_and_without(
-        "[`durable_queues`](../guides/shared-subscriptions.md) for clean-session consumers, "
-        "three nodes",
-        lambda is_on: queue_cost.measure(3, is_on, seconds), options)
-    yield with_and_without(
         "A [deduplication key](../guides/exactly-once.md) on every message, three nodes",
         lambda is_on: steps.measure(3, "avocet", ["--dedup"] * is_on, seconds), options)
     yield with_and_without(
@@ -491,6 +497,7 @@ TABLES = {
     "rocketmq": ("Time-outs beside RocketMQ", java_library_race),
     "durable": ("Durable messages", on_loopback),
     "zones": ("Across three zones", across_zones),
+    "group": (page.GROUP, shared_group),
     "devices": ("Device traffic", devices),
     "consumer": ("One consumer at a distance", consumer),
     "broadcast": ("Broadcast", broadcasts),

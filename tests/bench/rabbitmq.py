@@ -1,9 +1,11 @@
-"""RabbitMQ nodes with quorum queues, for the comparison in figures.py.
+"""RabbitMQ nodes with quorum queues, and its load generator PerfTest from Maven Central.
 
 RABBITMQ_SERVER names RabbitMQ's start script; the default is rabbitmq-server in PATH. Every
 listener, including epmd and the Erlang distribution, is bound to loopback.
 """
 import contextlib
+import itertools
+import math
 import os
 import pathlib
 import re
@@ -11,18 +13,27 @@ import secrets
 import shutil
 import signal
 import socket
+import statistics
 import subprocess
 import sys
 import tempfile
+import time
 import types
 
+import system_modules  # noqa: F401
 import brokers
+import usage
+from testlib import jvm
 
 START_TIMEOUT_S = 180
+PERFTEST_POM = pathlib.Path(brokers.HERE, "perftest/pom.xml")
+PERFTEST_WARM_UP_S = 6  # for its JVM
+PERFTEST_SECOND = re.compile(r".*sent: (\d+) .*nacked: (\d+) .*received: (\d+) "
+                             r".*?consumer latency: \d+/(\d+)/")
 # For mqttload. A fixed client id prefix and topic reuse the queues, so idle ones do not pile up.
 SAME_QUEUES = ["--id", "bench", "--prefix", "bench", "--warmup", "1"]
 CONFIG = """\
-listeners.tcp = none
+listeners.tcp.1 = 127.0.0.1:%d
 distribution.listener.interface = 127.0.0.1
 mqtt.listeners.tcp.1 = 127.0.0.1:%d
 mqtt.allow_anonymous = true
@@ -79,9 +90,9 @@ def node(server, number, environment):
     """Yields a running node, with the attributes that brokers.load() needs."""
     home = "%s/%d" % (environment["HOME"], number)
     os.mkdir(home)
-    port, distribution = brokers.free_ports(2)
+    amqp, port, distribution = brokers.free_ports(3)
     write(home + "/plugins", "[rabbitmq_mqtt].\n")
-    write(home + "/rabbitmq.conf", CONFIG % port + "".join(
+    write(home + "/rabbitmq.conf", CONFIG % (amqp, port) + "".join(
         "cluster_formation.classic_config.nodes.%d = %s\n" % (n, node_name(n))
         for n in range(1, number + 1)))
     own = {"NODENAME": node_name(number), "DIST_PORT": str(distribution),
@@ -100,7 +111,8 @@ def node(server, number, environment):
         brokers.wait_until(serves, START_TIMEOUT_S, "RabbitMQ node %d serves" % number)
         with open(home + "/pid") as file:
             emulator = types.SimpleNamespace(pid=int(file.read()))
-        yield types.SimpleNamespace(name="rabbitmq", port=port, peer=distribution, process=emulator)
+        yield types.SimpleNamespace(name="rabbitmq", port=port, amqp=amqp, peer=distribution,
+                                    process=emulator)
 
 
 @contextlib.contextmanager
@@ -120,3 +132,31 @@ def cluster(count, env):
         brokers.wait_until(lambda: accepts(epmd_port), START_TIMEOUT_S, "epmd serves")
         yield [stack.enter_context(node(server, number, {**environment, **env}))
                for number in range(1, count + 1)]
+
+
+def perftest(arguments, nodes, seconds):
+    """Persistent messages through one quorum queue over AMQP 0-9-1, with a replica on each node.
+
+    Returns the messages per second, the nodes' CPU time for each, and the median latency, in µs."""
+    def cpu_s():
+        return sum(usage.cpu_s(node.process.pid) for node in nodes)
+
+    seconds = math.ceil(seconds)
+    command = ["java", *jvm.SHORT_LIVED, "-cp", jvm.dependencies(PERFTEST_POM),
+               "com.rabbitmq.perf.PerfTest", "--quorum-queue", "--queue", "jobs",
+               "--queue-args", f"x-quorum-initial-group-size={len(nodes)}",
+               "--uris", ",".join(f"amqp://127.0.0.1:{node.amqp}" for node in nodes),
+               "--time", str(PERFTEST_WARM_UP_S + seconds + 2), *arguments]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as generator:
+        reports = (list(map(int, found.groups()))
+                   for found in map(PERFTEST_SECOND.match, generator.stdout) if found)
+        list(itertools.islice(reports, PERFTEST_WARM_UP_S))
+        before_s, began = cpu_s(), time.monotonic()
+        measured = list(itertools.islice(reports, seconds))
+        load = (cpu_s() - before_s) / (time.monotonic() - began)
+        generator.communicate()
+    assert generator.returncode == 0 and len(measured) == seconds, "PerfTest has failed"
+    sent, refused, received, median_us = zip(*measured)
+    assert not any(refused), "RabbitMQ has refused messages"
+    per_s = statistics.mean(received)
+    return per_s, 1e6 * load / per_s, statistics.median(median_us)

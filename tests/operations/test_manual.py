@@ -94,7 +94,8 @@ class FiguresTest(unittest.TestCase):
 
     def test_the_readme_repeats_the_page(self):
         self.assertEqual(performance.read(performance.README, "Figures"), performance.headlines())
-        self.assertNotIn(performance.MISSING, performance.README.read_text())
+        readme = performance.README.read_text()
+        self.assertEqual(performance.with_memory_factor(readme), readme)
 
     def test_the_checklist_allows_about_the_measured_memory(self):
         def sizes(text):
