@@ -32,12 +32,19 @@ class EntryTest(unittest.TestCase):
         self.assertCountEqual(entries("Cluster alarms", "Resource alarms", "Message alarms"),
                               alarms)
 
-    def test_each_entry_states_the_severity(self):
+    def test_each_entry_states_a_severity_other_than_warning(self):
         source = (ROOT / "admin/http/monitoring/findings/kinds.c").read_text()
         kinds = dict(re.findall(r'\{"(\w+)",\s+SEVERITY_(\w+)', source))
         self.assertEqual(kinds["no_quorum"], "CRITICAL")
         for name, severity in kinds.items():
-            self.assertIn("Severity: " + severity.lower(), section(PAGE, name))
+            stated = re.search(r"Severity: (\w+)", section(PAGE, name))
+            self.assertEqual(stated[1] if stated else "warning", severity.lower(), name)
+
+    def test_each_entry_begins_with_the_title_in_the_dashboard(self):
+        texts = (ROOT / "admin/dashboard/texts/en.js").read_text()
+        titles = dict(re.findall(r'"alarm\.(\w+)": "(.*)"', texts))
+        for name in entries("Cluster alarms", "Resource alarms", "Message alarms"):
+            self.assertIn(f"### {name}\n\n**{titles[name]}.**", PAGE.read_text())
 
     def test_each_alert_has_an_entry(self):
         rules = (ROOT / "deploy/monitoring/avocet-alerts.yml").read_text()
