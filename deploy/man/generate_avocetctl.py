@@ -89,7 +89,18 @@ REFERENCE_HEAD = """# Commands of avocetctl
 
 `avocetctl help COMMAND` and `man avocetctl` add details and examples.
 [Manage over HTTP](../guides/http-api.md#avocetctl) shows how to connect.
-In every command, `groups` is another name for `queues`, and `groups queue` is `queues jobs`."""
+In every command, `groups` is another name for `queues`, and `groups queue` is `queues jobs`.
+These names stand for several options:"""
+
+# Options that several commands take together. The reference page spells each group out once.
+OPTION_GROUPS = {
+    "PAGING": "[--page] [--limit]",
+    "MESSAGE_FILTERS": "[--topic] [--client] [--username] [--name] [--from] [--to]",
+    "LETTER_FILTERS": "[--topic] [--name] [--reason] [--error] [--from] [--to]",
+}
+# These commands follow the others of their section, because most tasks need only `timeouts`.
+ADVANCED_PREFIX = "delayed "
+ADVANCED_TITLE = "Advanced: delayed messages without a name, or many at once"
 
 BASH = r"""
 _avocetctl()
@@ -207,12 +218,25 @@ def reference(commands: list[Row], options: list[Row]) -> str:
     def row(code: str, text: str) -> str:
         return "| `{}` | {} |".format(*(cell.strip().replace("|", r"\|") for cell in (code, text)))
 
-    lines = [f"<!-- {NOTICE} -->", REFERENCE_HEAD]
+    def usage(c: Row) -> str:
+        text = " ".join(filter(None, [c["name"], c["arguments"],
+                                      *(f"[--{name}]" for name in c["options"])]))
+        for group, names in OPTION_GROUPS.items():
+            text = text.replace(names, f"[{group}]")
+        return text
+
+    def table(heading: str, rows: list[Row]) -> list[str]:
+        return [f"\n{heading}\n\n| Command | Purpose |\n|---|---|",
+                *(row(usage(c), c["summary"]) for c in rows)]
+
+    lines = [f"<!-- {NOTICE} -->", REFERENCE_HEAD, "",
+             *(f"- `{group}`: `{names}`" for group, names in OPTION_GROUPS.items())]
     for section, members in itertools.groupby(commands, lambda c: str(c["section"])):
-        lines.append(f"\n## {section}\n\n| Command | Purpose |\n|---|---|")
-        lines += [row(" ".join(filter(None, [c["name"], c["arguments"],
-                                             *(f"[--{name}]" for name in c["options"])])),
-                      c["summary"]) for c in members]
+        rows = list(members)
+        advanced = [c for c in rows if c["name"].startswith(ADVANCED_PREFIX)]
+        lines += table(f"## {section}", [c for c in rows if c not in advanced])
+        if advanced:
+            lines += table(f"### {ADVANCED_TITLE}", advanced)
     for is_global, title in (True, "every command"), (False, "the commands that list them"):
         lines.append(f"\n## Options for {title}\n\n| Option | Meaning |\n|---|---|")
         lines += [row(f"--{o['name']} {o['value'] or ''}", o["help"])

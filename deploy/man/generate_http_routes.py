@@ -20,9 +20,130 @@ All paths are below `/api/v5`. [Manage over HTTP](../guides/http-api.md) shows h
 A node serves the fields, roles and exact statuses of each route at `/api-docs` and
 `/api/v5/openapi.json`.
 
-A route answers 200 unless it lists other statuses of success. One with a `{name}` in its path can
-answer 404. *Paged* stands for the parameters `page` and `limit`."""
-MIN_SHARED_PARAMETERS = 8  # a route refers to an earlier one that has as many, and the same
+Unless it lists other statuses of success, a `DELETE` answers 204, and any other route 200. A
+route with a `{name}` in its path can answer 404, and one that changes something can answer 409.
+Where a row has two routes, the second is for one item or one node, and the parameters are those
+of the first. *Paged* stands for the parameters `page` and `limit`. Several routes also share
+these parameters:"""
+
+# Lists of query parameters that several routes take. The page spells each out once.
+PARAMETER_GROUPS = {
+    "client filters": "clientid username like_clientid like_username node ip_address conn_state "
+                      "proto_ver clean_start gte_connected_at lte_connected_at gte_created_at "
+                      "lte_created_at",
+    "ban filters": "clientid like_clientid username like_username peerhost like_peerhost "
+                   "clientid_re like_clientid_re username_re like_username_re peerhost_net "
+                   "like_peerhost_net",
+    "letter filters": "topic reason like_error delayed_id name like_delayed_id with_steps "
+                      "gte_dead_at lte_dead_at msgid payload max_payload_bytes",
+}
+
+# The manual has the rules of these routes, so their rows link there after the first sentence.
+EXPLAINED = {
+    "GET /status": "operations/monitoring.md#health-check",
+    "POST /login": "guides/http-api.md#logins",
+    "GET /api_key": "guides/http-api.md#1-create-an-api-key",
+    "POST /api_key": "guides/http-api.md#1-create-an-api-key",
+    "POST /api_key/{name}/rotate": "operations/rotation.md#rotate-an-api-key",
+    "PUT /tenants/{name}": "operations/tenants.md#declare-a-tenant",
+    "DELETE /cluster/members/{id}": "operations/clustering.md#remove-a-node",
+    "POST /cluster/confirm_time": "operations/troubleshooting.md#clock_jump",
+    "POST /data/export": "operations/backup.md#back-up",
+    "POST /load_rebalance/{node}/evacuation/start": "operations/maintenance.md#evacuate-a-node",
+    "GET /prometheus/stats": "operations/monitoring.md#prometheus-and-grafana",
+    "GET /alarms": "operations/monitoring.md#alarms",
+    "GET /trace": "operations/monitoring.md#find-a-slow-or-misbehaving-client",
+    "POST /trace": "operations/monitoring.md#find-a-slow-or-misbehaving-client",
+    "GET /clients/{clientid}/disconnects":
+        "operations/monitoring.md#find-a-slow-or-misbehaving-client",
+    "GET /slow_subscriptions": "operations/monitoring.md#find-a-slow-or-misbehaving-client",
+    "GET /authentication/{id}/users": "operations/users.md#user-database",
+    "POST /authentication/{id}/users": "operations/users.md#user-database",
+    "POST /api_key/{name}/retire": "operations/rotation.md#rotate-an-api-key",
+    "PUT /authentication/{id}/users/{user_id}": "operations/users.md#user-database",
+    "DELETE /clients/{clientid}": "guides/migration.md#emqx-http-api",
+    "GET /mqtt/delayed/messages": "guides/http-api.md#3-read-the-answers",
+    "POST /mqtt/delayed/unmatched/replay":
+        "guides/delayed-messages.md#replay-messages-without-a-subscriber",
+    "POST /bridges/resume": "operations/backup.md#check-a-backup",
+    "POST /cluster/unfreeze": "operations/backup.md#reconcile-after-a-restore",
+    "POST /load_rebalance/{node}/evacuation/stop": "operations/maintenance.md#evacuate-a-node",
+    "POST /banned": "operations/security.md#ban-a-client",
+    "POST /publish": "guides/http-api.md#publish-and-manage-queues",
+    "POST /request": "guides/request-reply.md",
+    "PUT /mqtt/delayed/names/{name}": "guides/delayed-messages.md#schedule-over-http",
+    "DELETE /mqtt/delayed/names/{name}": "guides/order-time-outs.md#postpone-or-cancel-a-time-out",
+    "GET /mqtt/delayed/unmatched":
+        "guides/delayed-messages.md#replay-messages-without-a-subscriber",
+    "GET /mqtt/misaddressed": "reference/reason-codes.md#refused-messages-of-mqtt-3",
+    "POST /mqtt/misaddressed/replay": "reference/reason-codes.md#refused-messages-of-mqtt-3",
+    "PUT /shared_groups/{subscription}": "guides/shared-subscriptions.md#set-a-policy",
+    "GET /shared_groups/{subscription}/job": "guides/history.md#find-one-job",
+    "POST /shared_groups/{subscription}/delete":
+        "guides/shared-subscriptions.md#rename-or-delete-a-queue",
+    "POST /shared_groups/{subscription}/move":
+        "guides/shared-subscriptions.md#rename-or-delete-a-queue",
+    "GET /history": "guides/history.md#search",
+    "PUT /stream/{name}": "guides/streams.md#manage-streams",
+    "GET /sinks": "guides/sink-secrets.md",
+    "PUT /sinks/{name}": "guides/sinks.md#fields",
+    "DELETE /sinks/{name}": "guides/sinks.md#manage-sinks",
+}
+
+# Routes that share the row of another one, whose purpose they have for one item or one node.
+SAME_ROW = {
+    "GET /users/{username}": "GET /users",
+    "GET /api_key/{name}": "GET /api_key",
+    "GET /tenants/{name}": "GET /tenants",
+    "GET /nodes/{node}": "GET /nodes",
+    "GET /configs/{option}": "GET /configs",
+    "GET /listeners/{listener}": "GET /listeners",
+    "GET /load_rebalance/status": "GET /load_rebalance/global_status",
+    "GET /nodes/{node}/stats": "GET /stats",
+    "GET /nodes/{node}/metrics": "GET /metrics",
+    "GET /monitor_current/nodes/{node}": "GET /monitor_current",
+    "GET /monitor/nodes/{node}": "GET /monitor",
+    "GET /clients/{clientid}": "GET /clients",
+    "GET /topics/{topic}": "GET /topics",
+    "GET /authentication/{id}/users/{user_id}": "GET /authentication/{id}/users",
+    "GET /authorization/sources/built_in_database/rules/{kind}/{name}":
+        "GET /authorization/sources/built_in_database/rules/{kind}",
+    "GET /shared_groups/{subscription}": "GET /shared_groups",
+    "GET /stream/{name}": "GET /streams",
+    "GET /sinks/{name}": "GET /sinks",
+    "DELETE /trace/{name}": "DELETE /trace",
+}
+
+# The other methods of this route differ in nothing but their name.
+PLUGIN_ROUTE = "GET /plugins/{plugin}/{route}"
+# Statuses that mean no more than HTTP says.
+STANDARD_STATUSES = {"200", "201", "204", "400", "404", "405", "413", "415"}
+
+# Routes that only a script for EMQX needs. The page ends with their names.
+FOR_EMQX = {
+    "These repeat another route in EMQX's form": [
+        "PUT /mqtt/delayed",
+        "POST /plugin_api/emqx_sync_request/request",
+        "DELETE /mqtt/delayed/messages/{topic}",
+        "DELETE /mqtt/retainer/message/{topic}"],
+    "These set up the user database, or report its use and counters. Its id is "
+    "`password_based:built_in_database`. "
+    "[Only `user_database true` enables it](../operations/users.md#user-database)": [
+        "GET /authentication",
+        "POST /authentication",
+        "GET /authentication/{id}",
+        "PUT /authentication/{id}",
+        "GET /authentication/{id}/status",
+        "GET /authorization/sources",
+        "POST /authorization/sources",
+        "GET /authorization/sources/built_in_database",
+        "PUT /authorization/sources/built_in_database",
+        "GET /authorization/sources/built_in_database/status"],
+}
+
+
+def listed(names: str) -> str:
+    return ", ".join(f"`{name}`" for name in names.split())
 
 
 def row(cells: list[str]) -> str:
@@ -33,12 +154,12 @@ def section(title: str, columns: list[str], rows: list[list[str]]) -> str:
     return "\n".join([f"## {title}\n", row(columns), "|---" * len(columns) + "|", *map(row, rows)])
 
 
-def parameters_of(route: str, operation: dict[str, Any], first_routes: dict[str, str]) -> str:
-    """`first_routes` has the earlier lists of parameters, each with the first route to take it."""
-    names = [word.partition(":")[0] for word in operation.get("query", "").split()]
-    text = ", ".join(f"`{name}`" for name in names).replace("`page`, `limit`", "paged")
-    first = first_routes.setdefault(text, route)
-    return f"as `{first}`" if first != route and len(names) >= MIN_SHARED_PARAMETERS else text
+def parameters_of(operation: dict[str, Any]) -> str:
+    names = " ".join(word.partition(":")[0] for word in operation.get("query", "").split())
+    text = listed(names).replace(listed("page limit"), "paged")
+    for group, members in PARAMETER_GROUPS.items():
+        text = text.replace(listed(members), f"*{group}*")
+    return text
 
 
 def statuses_of(route: str, operation: dict[str, Any]) -> str:
@@ -46,24 +167,48 @@ def statuses_of(route: str, operation: dict[str, Any]) -> str:
     codes = [operation.get("status", 200 if "answer" in operation else 204),
              *operation.get("also", [])]
     implied = {404} if "{" in route else set()
-    if [code for code in codes if code < 300] == [200]:
-        implied.add(200)
+    if not route.startswith("GET "):
+        implied.add(409)
+    usual = 204 if route.startswith("DELETE ") else 200
+    if [code for code in codes if code < 300] == [usual]:
+        implied.add(usual)
     return ", ".join(str(code) for code in codes if code not in implied)
 
 
+def purpose_of(route: str, operation: dict[str, Any]) -> str:
+    summary: str = operation["summary"]
+    if route == PLUGIN_ROUTE:
+        return f"{summary} POST, PUT and DELETE work in the same way."
+    if route not in EXPLAINED:
+        return summary
+    return f"[{summary.partition('. ')[0]}](../{EXPLAINED[route]})."
+
+
 def render(api: dict[str, Any]) -> str:
-    statuses = [[code, status["description"]] for code, status in api["statuses"].items()]
+    statuses = [[code, status["description"]] for code, status in api["statuses"].items()
+                if code not in STANDARD_STATUSES]
     common = ", ".join(code for code, status in api["statuses"].items() if status.get("common"))
-    first_routes: dict[str, str] = {}
     routes: dict[str, list[list[str]]] = {}
+    for_emqx = set().union(*FOR_EMQX.values())
+    unknown = for_emqx.union(EXPLAINED, SAME_ROW, SAME_ROW.values()).difference(api["operations"])
+    assert not unknown, f"{SOURCE.name} has no route {unknown}"
     for route, operation in api["operations"].items():
-        details = parameters_of(route, operation, first_routes), statuses_of(route, operation)
+        is_plugin_variant = operation["tag"] == "Plugins" and route != PLUGIN_ROUTE
+        if route in for_emqx or route in SAME_ROW or is_plugin_variant:
+            continue
+        names = [route, *(other for other, first in SAME_ROW.items() if first == route)]
+        details = parameters_of(operation), statuses_of(route, operation)
         routes.setdefault(operation["tag"], []).append(
-            [f"`{route}`", operation["summary"], "; ".join(filter(None, details))])
-    parts = [INTRODUCTION, section("Statuses", ["Status", "Meaning"], statuses),
-             f"Any route can answer {common}."]
+            [", ".join(f"`{name}`" for name in names), purpose_of(route, operation),
+             "; ".join(filter(None, details))])
+    groups = "\n".join(f"- *{group}*: {listed(names)}" for group, names in PARAMETER_GROUPS.items())
+    parts = [INTRODUCTION, groups, section("Statuses", ["Status", "Meaning"], statuses),
+             f"Other statuses have their standard meaning. Any route can answer {common}."]
     parts += [section(tag, ["Route", "Purpose", "Query parameters; statuses"], rows)
               for tag, rows in routes.items()]
+    parts.append("## Advanced: routes for EMQX's scripts")
+    parts += [f"{text}: {', '.join(f'`{route}`' for route in names)}."
+              for text, names in FOR_EMQX.items()]
     return "\n\n".join(parts) + "\n"
 
 

@@ -24,14 +24,16 @@ class PageTest(unittest.TestCase):
         subprocess.run([sys.executable, ROOT / "deploy/man/generate_http_routes.py", "--check"],
                        check=True, timeout=60)
 
-    def test_the_options_keywords_and_alarms_are_up_to_date(self):
+    def test_the_options_and_keywords_are_up_to_date(self):
         subprocess.run([sys.executable, ROOT / "deploy/man/generate_reference.py", "--check"],
                        check=True, timeout=60)
 
     def test_each_option_of_a_bridge_is_listed(self):
         """The table of options has only the patterns bridge_* and local_*."""
         names = in_source(r'\{"([\w.]+)", \.', "broker/bridge/settings.c")
-        self.assert_listed("options.md", [f"`{name} " for name in names])
+        text = (ROOT / "docs/reference/options.md").read_text()
+        self.assertGreater(len(names), 5)
+        self.assertEqual(names - set(re.findall(r"`([\w.]+)[` ]", text)), set())
 
     def test_each_reason_code_of_the_broker_is_listed(self):
         codes = dict(in_source(r"(REASON_\w+) = (0x\w\w)", "broker/mqtt/reason.h"))
