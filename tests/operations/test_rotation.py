@@ -88,10 +88,12 @@ class CertificateTest(PackageCase):
         self.assert_presents(1, "new-tls/node1.crt")
 
     def test_renew_a_certificate_and_rotate_the_authority(self):
-        self.follow(PAGE, "Issue the certificate", 1)
-        self.step("Install the certificate", 1)
-        self.assert_presents(1, "tls/node1.crt")
-        self.follow(PAGE, "Create the new CA", 1)
+        self.shell("mkdir new-tls; cp tls/ca.crt tls/ca.key new-tls")
+        self.follow(PAGE, "Create the certificates", 1)
+        self.step("Replace the certificates", 1)
+        self.assert_presents(1, "new-tls/node1.crt")
+        self.shell("rm -r new-tls")
+        self.follow(PAGE, "Create the certificates", 1)
         self.rotate_to_new_tls()
         self.shell("cat tls/ca.crt >>/etc/avocet/tls/ca.crt\n"
                    "cp tls/node3.crt /etc/avocet/tls/node.crt\n"
