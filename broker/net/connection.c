@@ -651,7 +651,7 @@ static void look(void *ctx, struct keepalive_item *item)
 void connections_tick(struct connections *cs)
 {
     keepalive_advance(&cs->wheel, cs->host->now_ms / 1000, look, cs);
-    connections_close_stalled(cs);
+    connections_review_starved(cs);
 }
 
 static void disconnect_one(void *ctx, struct keepalive_item *item)

@@ -8,6 +8,7 @@
  *
  * A complete packet is copied for the log, the links and the subscribers. So a
  * large one also waits, even in first place, until the node has room for that.
+ * Its session sees the beginning, so that a payment postpones its time-out.
  */
 #include "broker/net/connection_private.h"
 
@@ -72,6 +73,13 @@ static bool fits(struct connection *c, size_t used)
            (!list_empty(&cs->claims) && owner_of(cs->claims.next) == c);
 }
 
+static void note_unread(struct connection *c, bool lasts)
+{
+    const struct connection_kept *k = c->kept;
+    session_note_unread(
+        c->session, bytes_of(k->bytes + k->start, k->len - k->start), lasts);
+}
+
 bool connection_may_grow(struct connection *c)
 {
     struct connections *cs = c->set;
@@ -94,6 +102,7 @@ bool connection_may_grow(struct connection *c)
     counter_add(COUNTER_CLIENT_HELD_MEMORY, 1);
     c->starved = true;
     connection_set_reading(c);
+    note_unread(c, false);
     return false;
 }
 
@@ -134,16 +143,6 @@ void connections_feed_starved(struct connections *cs)
     }
 }
 
-static bool any_starved(struct connections *cs)
-{
-    LIST_FOREACH_LINK (link, &cs->claims) {
-        if (owner_of(link)->starved) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void close_if_stalled(void *ctx, struct keepalive_item *item)
 {
     struct connections *cs = ctx;
@@ -162,9 +161,17 @@ static void close_if_stalled(void *ctx, struct keepalive_item *item)
     }
 }
 
-void connections_close_stalled(struct connections *cs)
+void connections_review_starved(struct connections *cs)
 {
-    if (any_starved(cs)) {
+    bool any = false;
+    LIST_FOREACH_LINK (link, &cs->claims) {
+        struct connection *c = owner_of(link);
+        any |= c->starved;
+        if (c->starved && c->state == CONNECTION_OPEN) {
+            note_unread(c, true);
+        }
+    }
+    if (any) {
         keepalive_foreach(&cs->wheel, close_if_stalled, cs);
     }
 }

@@ -152,7 +152,7 @@ void connection_forget_claim(struct connection *c);
 /* Once per iteration: resumes starved connections for which there is memory. */
 void connections_feed_starved(struct connections *cs);
 /* Once a second. */
-void connections_close_stalled(struct connections *cs);
+void connections_review_starved(struct connections *cs);
 
 /* ---- rate */
 /* How much of `size` bytes may be read now, > 0. */

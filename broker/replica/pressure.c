@@ -1,7 +1,9 @@
 #include "broker/replica/pressure.h"
 
 #include "base/budget.h"
+#include "base/clock.h"
 #include "base/counter.h"
+#include "base/hash.h"
 #include "base/saturating.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/step.h"
@@ -11,6 +13,14 @@
 #include "broker/state/commands/payment_grace.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/timeouts/repeats.h"
+
+/* A node postpones each time-out at most once in this time. Refusals are
+ * answered at once, so nothing else would pace those commands. */
+#define POSTPONE_INTERVAL_MS 1000U
+/* For payments that may wait behind an unread packet: how far ahead time-outs
+ * are postponed, which allows for a reconnect, and how many are examined. */
+#define HIDDEN_AHEAD_MS     5000U
+#define HIDDEN_TIMEOUTS_MAX 16384U
 
 /* NULL if none is pending. */
 static struct replica_proposal *newest_proposal(struct replica_proposals *all)
@@ -45,13 +55,21 @@ static bool disks_refuse_payments(const struct replica *r)
            (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT));
 }
 
+static bool is_first_in_interval(struct replica *r, uint64_t key)
+{
+    if (r->postponed.count == 0) {
+        r->postponed_ms = clock_boot_ms();
+    }
+    return u64map_put(&r->postponed, key, r) == NULL;
+}
+
 /* Full disks have no room for the command, and hold all named time-outs. */
-void replica_postpone_timeout(struct replica *r,
-                              const struct command_publish *refused)
+static void postpone(struct replica *r, const struct timeout_name *name)
 {
     struct command move;
     if (!machine_clock(r->machine)->frozen && !disks_refuse_payments(r) &&
-        payment_grace_plan(r->machine, refused, replica_now_ms(r), &move)) {
+        payment_grace_plan(r->machine, name, replica_now_ms(r), &move) &&
+        is_first_in_interval(r, move.move.id)) {
         struct buf out = {0};
         command_encode(&out, &move);
         replica_submit(r, buf_bytes(&out), NULL, NULL);
@@ -59,8 +77,56 @@ void replica_postpone_timeout(struct replica *r,
     }
 }
 
+void replica_postpone_timeout(struct replica *r,
+                              const struct command_publish *refused)
+{
+    const struct timeout_name name = timeout_name_of_step(refused);
+    postpone(r, &name);
+}
+
+/* Postpones each time-out that is about to fire, if `payer` could cancel it. */
+static void postpone_upcoming(struct replica *r, struct timeout_name payer)
+{
+    const struct delayed *delayed = machine_delayed(r->machine);
+    uint64_t until_ms = replica_now_ms(r) + HIDDEN_AHEAD_MS;
+    struct buf name = {0}; /* the next lookup may end the view */
+    struct pair at = delayed_upcoming(delayed, (struct pair){0});
+    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && at.high <= until_ms; n++) {
+        struct delayed_view v;
+        if (delayed_get(delayed, at.low, &v)) {
+            buf_clear(&name);
+            buf_add(&name, v.name.p, v.name.len);
+            payer.name = delayed_short_name(buf_bytes(&name));
+            postpone(r, &payer);
+        }
+        at = delayed_upcoming(delayed, at);
+    }
+    buf_close(&name);
+}
+
+void replica_take_unread(struct replica *r, struct exchange_unread *x)
+{
+    struct reader in = reader_of(buf_bytes(&x->texts));
+    struct timeout_name name = {.has_mount = true};
+    name.owner.name = reader_blob(&in);
+    name.mount = reader_blob(&in);
+    uint64_t login =
+        hash_stable(0, x->texts.data, x->texts.len - reader_left(&in));
+    name.name = reader_blob(&in);
+    postpone(r, &name);
+    if (x->hides_payments && is_first_in_interval(r, login)) {
+        postpone_upcoming(r, name);
+    }
+    exchange_free(&x->item);
+}
+
 void replica_shortage_step(struct replica *r)
 {
+    if (r->postponed.count > 0 &&
+        clock_boot_ms() >= r->postponed_ms + POSTPONE_INTERVAL_MS) {
+        u64map_close(&r->postponed);
+        r->postponed = (struct u64map){0};
+    }
     if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
         r->shortage = (struct shortage_ledger){0};
         return;
@@ -112,8 +178,9 @@ static struct shortage_facts gather_facts(const struct replica *r)
     struct cluster_status status;
     cluster_status(r->cluster, &status);
     bool is_tight = budget_is_tight();
-    return (struct shortage_facts){.lacks_disk = status.full,
-                                   .lacks_memory = !status.full || is_tight,
+    bool is_full = status.refusal == CLUSTER_REFUSES_DISK;
+    return (struct shortage_facts){.lacks_disk = is_full,
+                                   .lacks_memory = !is_full || is_tight,
                                    .nodes = max_u64(status.member_count, 1),
                                    .disk = cluster_disk_budget(r->cluster),
                                    .stored = space_stored_bytes(r->machine),

@@ -7,6 +7,7 @@
 
 #include "broker/state/ground/command.h"
 
+struct exchange_unread;
 struct replica;
 
 /* Call in each iteration of the event loop. */
@@ -33,6 +34,8 @@ bool replica_refuses_publish(struct replica *r,
  * a payment, its time-out waits; see state/commands/payment_grace.h. */
 void replica_postpone_timeout(struct replica *r,
                               const struct command_publish *refused);
+/* The same for a payment that a worker cannot read. Takes `x`. */
+void replica_take_unread(struct replica *r, struct exchange_unread *x);
 bool replica_refuses_open(const struct replica *r,
                           const struct command_open *open);
 /* Describes the shortage for a refused client. NULL if no node is short. */

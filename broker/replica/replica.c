@@ -345,6 +345,9 @@ static void receive(void *ctx, struct inbox_item *item)
     case EXCHANGE_COMMAND:
         replica_take_command(r, (struct exchange_command *)item);
         break;
+    case EXCHANGE_UNREAD:
+        replica_take_unread(r, (struct exchange_unread *)item);
+        break;
     case EXCHANGE_SUBSCRIBE:
         replica_take_subscribe(r, (struct exchange_subscribe *)item);
         break;
@@ -752,6 +755,7 @@ void replica_destroy(struct replica *r)
     replica_guests_close(r);
     replica_routes_close(r);
     replica_calls_close(r);
+    u64map_close(&r->postponed);
     machine_destroy(r->machine);
     tables_view_close(r->view);
     access_unref(r->access);

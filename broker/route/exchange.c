@@ -181,6 +181,10 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_ACCESS:
         access_free(AS(exchange_access, item));
         return;
+    case EXCHANGE_UNREAD:
+        buf_close(&AS(exchange_unread, item)->texts);
+        mem_free(item);
+        return;
     case EXCHANGE_CLOSE:
         mem_free(AS(exchange_close, item)->cause);
         mem_free(item);

@@ -32,6 +32,7 @@ enum exchange_type {
     EXCHANGE_LINK_DOWN, /* exchange_node, given: no mesh link for D */
     EXCHANGE_REPLAY,    /* exchange_replay, given in both directions */
     EXCHANGE_REPLY,     /* exchange_reply, given */
+    EXCHANGE_UNREAD,    /* exchange_unread, given */
     /* cluster thread -> worker */
     EXCHANGE_OPENED = 32, /* exchange_opened, given */
     EXCHANGE_CLOSE,       /* exchange_close, given */
@@ -129,6 +130,15 @@ struct exchange_command {
     bool own_bridge; /* OPEN: of one of this node's bridges */
     struct buf subscriptions; /* command_filter_next() */
     struct buf command;
+};
+
+/* A client that pays has a packet for which the node lacks memory. */
+struct exchange_unread {
+    struct inbox_item item;
+    bool hides_payments; /* any time-out of its login may be paid behind it */
+    /* Three blobs: its user name, its mount point, and the name of the time-out
+     * that the packet cancels, which may be empty. */
+    struct buf texts;
 };
 
 /* SUBSCRIBE or UNSUBSCRIBE of one packet. The worker has put the filters into

@@ -425,6 +425,10 @@ uint64_t session_idle_limit_ms(const struct session *s);
 /* The keep alive or connect timeout passed: DISCONNECT 0x8D goes to the outbox;
  * the connection closes after the flush. */
 void session_idle_expired(struct session *s);
+/* `start` is the beginning of the next packet, whose rest waits for memory. If
+ * that holds up a payment, its time-out is postponed. Call it when the wait
+ * begins, and with `lasts` once a second from then on. It may call hold(). */
+void session_note_unread(struct session *s, struct bytes start, bool lasts);
 /* The client has gone, but its messages wait or are paused. If this returns
  * true, hold() was called: keep the connection, and ask again after resume().
  */

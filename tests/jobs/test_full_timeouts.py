@@ -1,12 +1,17 @@
 """Time-outs and payments on a cluster that is full."""
 import itertools
+import json
+import re
 import time
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 from harness import is_sanitized, wait_until
+from testlib import shortages
 from testlib.control_case import PATIENCE_S
-from testlib.step_case import RETRY_LATER, StepCase, step
+from testlib.step_case import RETRY_LATER, StepCase, pairs, step
+from webserver import WebServer
 
 NAMES = "/mqtt/delayed/names/"
 
@@ -145,6 +150,101 @@ class RefusedPaymentTest(FullCase):
         refused = f"{NAMES}o{self.fill(pay_late, 400)}?owner=mqtt:"
         self.assert_refused(step(shop, "paid", bytes(100000)), RETRY_LATER, "memory limit")
         wait_until(lambda: self.get(refused)["delayed_remaining"] > 30, PATIENCE_S, "it waits")
+
+
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class RepeatedPaymentTest(FullCase):
+    node_count, options = 1, ("shared_group $queue/paid declared=true",)
+
+    def applied_index(self):
+        text = self.get("/prometheus/stats")
+        return int(re.search(r"\navocet_cluster_applied_index (\d+)", text)[1])
+
+    def test_a_loop_of_refused_payments_does_not_flood_the_log(self):
+        shop = self.connect()
+        for name in "order", *(f"o{i}" for i in range(400)):
+            step(shop, f"$delayed/1h;id={name}/close")
+        shortages.exhaust_memory([self.node])
+        self.fill(lambda i: self.pay(shop, f"o{i}", bytes(10000)), 400)
+        self.call(204, "POST", f"{NAMES}order/move?owner=mqtt:", {"delayed_remaining": 30})
+        before, began = self.applied_index(), time.monotonic()
+        for _ in range(300):
+            self.assertEqual(self.pay(shop, "order", bytes(60000)), RETRY_LATER)
+            time.sleep(0.005)
+        self.assertLess(self.applied_index() - before, 10 + 3 * (time.monotonic() - began))
+        self.assertGreater(self.get(f"{NAMES}order?owner=mqtt:")["delayed_remaining"], 30)
+
+
+class UnreadCase(FullCase):
+    """The node has no memory for the copies of a packet of this size."""
+    LARGE = 15 << 20
+    node_count, options = FullMemoryTest.node_count, FullMemoryTest.options
+
+    def begin_large(self, client, topic, **properties):
+        listed = pairs(**properties)
+        body = mqtt.text(topic) + b"\x7f\x01" + mqtt.varint(len(listed)) + listed
+        packet = mqtt.packet(mqtt.PUBLISH, 2, body + bytes(self.LARGE))
+        client.send(packet[:400000])
+        return packet[400000:]
+
+    def make_due(self, name, owner=""):
+        self.call(204, "POST", f"{NAMES}{name}/move?owner=mqtt:{owner}", {"delayed_remaining": 4})
+
+    def outcome(self, name, owner=""):
+        """Waits until the time-out is postponed, or has fired."""
+        def result():
+            status, body = self.node.api(f"/api/v5{NAMES}{name}?owner=mqtt:{owner}")
+            left = body.get("delayed_remaining") if status == 200 else None
+            return "fired" if left is None else "postponed" if left > 30 else None
+
+        wait_until(result, PATIENCE_S, f"{name} is postponed or fires")
+        return result()
+
+
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class UnreadPaymentTest(UnreadCase):
+    @classmethod
+    def setUpClass(cls):
+        def authorize(request):
+            denies = json.loads(request.body)["topic"] == "denied"
+            return 200, {"result": "deny" if denies else "allow"}
+
+        service = WebServer(authorize)
+        cls.addClassCleanup(service.stop)
+        cls.options += ("plugin http", "plugin_opt_acl_url " + service.url("/"))
+        super().setUpClass()
+
+    def test_it_postpones_its_own_time_out(self):
+        shop = self.connect()
+        for name in "paid", "keyed", "denied", "unpaid":
+            step(shop, f"$delayed/1h;id={name}/close")
+            self.make_due(name)
+        rest = self.begin_large(shop, "paid", delayed_cancel="paid", dedup_id="paid")
+        self.begin_large(self.connect(), "$dedup/key/paid", delayed_cancel="keyed")
+        self.begin_large(self.connect(), "denied", delayed_cancel="denied", dedup_id="denied")
+        self.assertEqual([self.outcome(name) for name in ("paid", "keyed", "denied", "unpaid")],
+                         ["postponed", "postponed", "fired", "fired"])
+        shortages.set_memory_limit([self.node], "1GiB")
+        shop.send(rest)
+        self.assertEqual(shop.next_answer().reason, 0)
+
+
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class HiddenPaymentTest(UnreadCase):
+    options = ("tenant_share 100", "shared_group $queue/paid declared=true")
+
+    def test_payments_may_wait_behind_another_packet(self):
+        shop, camera = self.connect(username="shop"), self.connect(username="camera")
+        for client in shop, camera:
+            step(client, "$delayed/1h;id=order/close")
+        step(shop, "$delayed/1h;id=first/close")
+        self.assertEqual(self.pay(shop, "first"), 0)
+        shortages.exhaust_memory([self.node])
+        for client, login in (shop, "shop"), (camera, "camera"):
+            self.make_due("order", login)
+            self.begin_large(client, "pictures")
+        self.assertEqual(self.outcome("order", "shop"), "postponed")
+        self.assertEqual(self.outcome("order", "camera"), "fired", "it has never paid")
 
 
 if __name__ == "__main__":

@@ -58,13 +58,17 @@ def leave_of_reserve(nodes, part):
     await_refusals(nodes)
 
 
-def exhaust_memory(nodes):
-    """Retained messages alone reach the new limit, so the shortage lasts."""
-    assert publish_each(publisher(nodes[0]), [f"filler/{n}" for n in range(500)], LARGE, True) == 0
+def set_memory_limit(nodes, limit):
     for node in nodes:
         config = pathlib.Path(node.config)
         rest = re.sub(r"(?m)^memory_limit .*\n", "", config.read_text(encoding="utf-8"))
-        config.write_text("memory_limit 48MiB\n" + rest, encoding="utf-8")
+        config.write_text(f"memory_limit {limit}\n" + rest, encoding="utf-8")
     for node in nodes:
         node.process.send_signal(signal.SIGHUP)
+
+
+def exhaust_memory(nodes):
+    """Retained messages alone reach the new limit, so the shortage lasts."""
+    assert publish_each(publisher(nodes[0]), [f"filler/{n}" for n in range(500)], LARGE, True) == 0
+    set_memory_limit(nodes, "48MiB")
     await_refusals(nodes)

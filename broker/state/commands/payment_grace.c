@@ -3,7 +3,6 @@
 #include "broker/mqtt/levels.h"
 #include "broker/state/commands/clock.h"
 #include "broker/state/model/machine_internal.h"
-#include "broker/state/timeouts/timeout_names.h"
 
 /* The due time of its MOVE, which also names no caller. */
 #define MOVE_FOR_PAYMENT UINT64_MAX
@@ -32,15 +31,14 @@ void payment_grace_grant(struct machine *m, uint64_t id)
 }
 
 bool payment_grace_plan(const struct machine *m,
-                        const struct command_publish *p, uint64_t now_ms,
+                        const struct timeout_name *name, uint64_t now_ms,
                         struct command *out)
 {
-    if (p->step.cancel.len == 0 || machine_level(m) < DISK_SHARES_LEVEL) {
+    if (name->name.len == 0 || machine_level(m) < DISK_SHARES_LEVEL) {
         return false;
     }
-    const struct timeout_name name = timeout_name_of_step(p);
     struct delayed_view v;
-    if (!timeout_name_find(m, &name, &v) || !is_due_too_soon(m, &v, now_ms) ||
+    if (!timeout_name_find(m, name, &v) || !is_due_too_soon(m, &v, now_ms) ||
         job_sets_get(&m->sets, v.id) != NULL) {
         return false;
     }

@@ -7,18 +7,17 @@
 #define BROKER_STATE_COMMANDS_PAYMENT_GRACE_H
 
 #include "broker/state/ground/command.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 #define PAYMENT_GRACE_MS 60000U
-
-struct machine;
 
 /* For apply: this delayed message fires PAYMENT_GRACE_MS from now, or later. */
 void payment_grace_grant(struct machine *m, uint64_t id);
 
-/* For a message that a node refuses without proposing it. If it is a payment
- * whose time-out is due too soon, returns true, and the MOVE to propose. */
+/* For a payment that a node does not propose. If the time-out of this name is
+ * due too soon, returns true, and the MOVE to propose. */
 bool payment_grace_plan(const struct machine *m,
-                        const struct command_publish *p, uint64_t now_ms,
+                        const struct timeout_name *name, uint64_t now_ms,
                         struct command *out);
 /* Is it such a MOVE, rather than an operator's? */
 bool payment_grace_is_requested(const struct machine *m,

@@ -113,6 +113,10 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
     return SESSION_MORE;
 }
 
+void session_note_unread(struct session *s, struct bytes start, bool lasts)
+{
+}
+
 bool session_postpones_end(struct session *s)
 {
     return false;

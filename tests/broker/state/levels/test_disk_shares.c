@@ -239,11 +239,11 @@ Test(disk_shares, a_payment_that_a_node_refuses_holds_its_timeout_too)
     uint64_t order = schedule("order", 5000);
     struct command payment = payment_of("order", "paid");
     struct command move;
-    payment.publish.step.owner = bytes_str("stranger");
-    cr_assert_not(payment_grace_plan(f->m[0], &payment.publish, 0, &move));
-    payment.publish.step.owner = bytes_str("user");
-    cr_assert(
-        payment_grace_plan(f->m[0], &payment.publish, f->at.stamp_ms, &move));
+    struct timeout_name name = timeout_name_of_step(&payment.publish);
+    name.owner.name = bytes_str("stranger");
+    cr_assert_not(payment_grace_plan(f->m[0], &name, 0, &move));
+    name.owner.name = bytes_str("user");
+    cr_assert(payment_grace_plan(f->m[0], &name, f->at.stamp_ms, &move));
     cr_assert_not(fixture_apply(f, 1, &move).ignored);
     pass_seconds(59);
     cr_assert(is_pending(order));
