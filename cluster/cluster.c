@@ -386,7 +386,7 @@ int cluster_export(struct cluster *c, int fd)
         (void)close(fd); /* unused */
         return ERR_CLOSED;
     }
-    if (c->pressure.state_full) {
+    if (c->pressure.usage.state_full) {
         (void)close(fd); /* unused */
         return ERR_NOSPACE;
     }

@@ -8,6 +8,7 @@
 #define CLUSTER_CLUSTER_H
 
 #include "cluster/common/types.h"
+#include "cluster/core/resources.h"
 #include "cluster/disk_budget.h"
 #include "cluster/net/hello_dialer.h"
 #include "storage/table.h"
@@ -128,11 +129,9 @@ void cluster_set_unwritten(struct cluster *c, uint64_t growth,
  * too few to tell. The leader learns the highest from cluster_stores(). */
 void cluster_set_page_percent(struct cluster *c, uint16_t percent);
 const struct cluster_stores *cluster_stores(const struct cluster *c);
-/* For the leader: the least storage capacity, in bytes, that one of `nodes`
- * (one bit per id) has reported to it; 0 if none has. */
-uint64_t cluster_least_storage(const struct cluster *c, uint64_t nodes);
-/* Likewise, the memory limit that this node has reported. */
-uint64_t cluster_memory_of(const struct cluster *c, uint64_t node);
+/* For the leader: what this node has last reported; all zero if nothing. */
+const struct resource_report *cluster_report_of(const struct cluster *c,
+                                                uint64_t node);
 uint64_t cluster_applied(const struct cluster *c);
 /* The payload of a log entry that is not applied yet, and may never be; empty
  * if it is not a command. Valid until the next call into the cluster. False if

@@ -29,7 +29,7 @@ struct cluster_pressure {
     uint16_t page_percent;           /* see cluster_set_page_percent() */
     uint64_t measure_ms, reclaim_ms; /* when each is due next */
     uint64_t ours_or_free;           /* disk bytes, at the last measurement */
-    bool busy, behind, state_full, memory_low;
+    bool busy, behind, memory_low;
     _Atomic enum cluster_refusal refusal;
     uint64_t refusal_node, full_nodes;
     _Atomic bool paused;

@@ -68,7 +68,6 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     struct cluster_pressure *p = &c->pressure;
     bool was_low = p->verdict.low;
     p->usage.pending = core_bytes_since_checkpoint(c->core);
-    p->usage.state_full = p->state_full;
     p->usage.log_full = log_writer_full(c->writer);
     p->verdict = space_assess(&p->usage, was_low);
     pressure_steer_log(c->core, &p->verdict, &p->reclaim_ms, now_ms);
@@ -87,7 +86,7 @@ static void decide(struct cluster *c)
         .memory_low = p->memory_low,
         .busy = p->busy,
         .behind = p->behind,
-        .state_full = p->state_full,
+        .state_full = p->usage.state_full,
         .log_full = p->usage.log_full,
         .log_stuck = cluster_full(c),
     };
@@ -143,7 +142,6 @@ void cluster_pressure_status(const struct cluster *c,
     out->refusal = p->refusal;
     out->refusal_node = p->refusal_node;
     out->full_nodes = p->full_nodes;
-    out->full = p->refusal == CLUSTER_REFUSES_DISK;
     out->disk = (struct cluster_disk){
         .capacity = p->verdict.capacity,
         .used = u->state.used + u->log.used,
@@ -183,7 +181,7 @@ void cluster_set_unwritten(struct cluster *c, uint64_t growth,
 {
     c->pressure.usage.growth = growth;
     c->pressure.usage.promised = promised;
-    c->pressure.state_full = full;
+    c->pressure.usage.state_full = full;
 }
 
 enum cluster_refusal cluster_refusal(const struct cluster *c)

@@ -24,10 +24,10 @@ void cluster_measure_store(struct cluster *c)
 void cluster_store_step(struct cluster *c, uint64_t now_ms)
 {
     struct cluster_pressure *p = &c->pressure;
-    if (p->verdict.unpin || p->state_full) {
+    if (p->verdict.unpin || p->usage.state_full) {
         snapshots_unpin(c->snapshots, p->usage.pinned);
     }
-    if (p->state_full) {
+    if (p->usage.state_full) {
         snapshots_fail_export(c->snapshots, "no space for the checkpoint");
     }
     uint64_t before = p->usable.bytes;
@@ -57,12 +57,8 @@ const struct cluster_stores *cluster_stores(const struct cluster *c)
     return core_stores(c->core);
 }
 
-uint64_t cluster_least_storage(const struct cluster *c, uint64_t nodes)
+const struct resource_report *cluster_report_of(const struct cluster *c,
+                                                uint64_t node)
 {
-    return core_least_storage(c->core, nodes);
-}
-
-uint64_t cluster_memory_of(const struct cluster *c, uint64_t node)
-{
-    return core_memory_of(c->core, node);
+    return core_report_of(c->core, node);
 }

@@ -92,26 +92,18 @@ static uint64_t names_bound(uint64_t memory, uint64_t disk)
         min_u64(memory / NAMES_MEMORY_DIVISOR, disk / NAMES_DISK_DIVISOR));
 }
 
-/* A voter that is down may return with any amount. */
-static uint64_t possible_memory(const struct bound_facts *f, uint64_t id)
-{
-    bool is_known = (f->current & CLUSTER_NODE_BIT(id)) != 0;
-    return is_known && f->memory[id] != 0 ? f->memory[id] : UINT64_MAX;
-}
-
-/* A majority of the voters has at most this much. */
+/* A majority of the voters has at most this much. A voter that is down may
+ * return with any amount. */
 static uint64_t majority_memory(const struct bound_facts *f)
 {
-    int half = (__builtin_popcountll(f->voters) + 1) / 2;
-    uint64_t most = 0;
+    uint64_t possible[CLUSTER_NODES_MAX + 1];
     CLUSTER_FOREACH_NODE (id, f->voters) {
-        int count = 0;
-        CLUSTER_FOREACH_NODE (other, f->voters) {
-            count += possible_memory(f, other) >= possible_memory(f, id);
-        }
-        most = count >= half ? max_u64(most, possible_memory(f, id)) : most;
+        bool is_known = (f->current & CLUSTER_NODE_BIT(id)) != 0;
+        possible[id] =
+            is_known && f->memory[id] != 0 ? f->memory[id] : UINT64_MAX;
     }
-    return most;
+    return cluster_most_of(possible, f->voters,
+                           (__builtin_popcountll(f->voters) + 1) / 2);
 }
 
 static uint64_t next_names(const struct bounds *old, uint64_t disk,

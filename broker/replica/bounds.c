@@ -57,12 +57,11 @@ static bool gather(struct replica *r, struct bound_facts *out)
                                 .deletes = deletes,
                                 .ctx = r->machine};
     CLUSTER_FOREACH_NODE (id, stores->voters) {
-        uint64_t bit = CLUSTER_NODE_BIT(id);
-        out->storage[id] = cluster_least_storage(r->cluster, bit);
-        out->memory[id] = cluster_memory_of(r->cluster, id);
+        out->storage[id] = cluster_report_of(r->cluster, id)->storage_capacity;
+        out->memory[id] = cluster_report_of(r->cluster, id)->memory_capacity;
         if (out->storage[id] != 0) {
             out->least_storage = min_u64(out->least_storage, out->storage[id]);
-            out->current |= stores->reporting & bit;
+            out->current |= stores->reporting & CLUSTER_NODE_BIT(id);
         }
     }
     for (size_t i = 0; i < status.member_count; i++) {

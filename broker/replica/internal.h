@@ -143,7 +143,6 @@ struct replica {
     struct replica_calls calls;
 
     struct exchange_opened *opening; /* gets subscription() effects */
-    unsigned opening_worker;
     struct exchange_applied **applied_wait;
     size_t applied_wait_count, applied_wait_cap;
 
@@ -154,7 +153,6 @@ struct replica {
     uint64_t tickets, ticket_reached; /* of replica_routes_barrier() */
 
     uint64_t log_bytes; /* applied since the last checkpoint was cut */
-    uint64_t applying_index;
     _Atomic uint64_t retained;
     _Atomic uint64_t settings_version;
     struct replica_setting {

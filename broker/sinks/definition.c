@@ -129,16 +129,6 @@ struct sink_requirement sink_requirement_of(const json_t *fields)
     return (struct sink_requirement){0};
 }
 
-bool sink_field_is_common(const char *name)
-{
-    for (size_t i = 0; i < COUNT(common_fields); i++) {
-        if (strcmp(common_fields[i], name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 int sink_definition_load(struct sink_definition *out, struct bytes options,
                          char *error)
 {

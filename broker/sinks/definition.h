@@ -27,9 +27,6 @@ struct sink_definition {
     uint32_t batch_interval_ms; /* 0: a batch never waits to fill */
 };
 
-/* Is this a field of the options that no destination gets? */
-bool sink_field_is_common(const char *name);
-
 /* The feature level from which every node can run a sink with these fields. */
 struct sink_requirement {
     unsigned level;      /* 0: any */

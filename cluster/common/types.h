@@ -20,6 +20,22 @@
          id##_left != 0 && (id = (uint64_t)__builtin_ctzll(id##_left)) != 0;   \
          id##_left &= id##_left - 1)
 
+/* The most that `needed` of these nodes have; 0 if they are fewer. `amounts` is
+ * indexed by id. */
+static inline uint64_t cluster_most_of(const uint64_t *amounts, uint64_t nodes,
+                                       int needed)
+{
+    uint64_t most = 0;
+    CLUSTER_FOREACH_NODE (id, nodes) {
+        int count = 0;
+        CLUSTER_FOREACH_NODE (other, nodes) {
+            count += amounts[other] >= amounts[id];
+        }
+        most = count >= needed && amounts[id] > most ? amounts[id] : most;
+    }
+    return most;
+}
+
 /* Of "host:port", with its terminator. */
 #define CLUSTER_ADDRESS_SIZE 64u
 
@@ -239,7 +255,6 @@ struct cluster_status {
     uint32_t level;
     uint32_t origin; /* tells clusters apart; 0: this node is in none yet */
     bool lease;   /* this node may acknowledge */
-    bool full;    /* refusal is CLUSTER_REFUSES_DISK */
     bool removed; /* this node was; it may still know itself as a member */
     uint64_t proposals_pending, proposals_pending_bytes;
     uint64_t log_cache_bytes;

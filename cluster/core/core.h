@@ -214,8 +214,8 @@ void core_report_resources(struct core *c, const struct resource_report *r);
 const struct resource_summary *core_resources(const struct core *c);
 void core_report_store(struct core *c, const struct store_report *r);
 const struct cluster_stores *core_stores(const struct core *c);
-uint64_t core_least_storage(const struct core *c, uint64_t nodes);
-uint64_t core_memory_of(const struct core *c, uint64_t node);
+const struct resource_report *core_report_of(const struct core *c,
+                                             uint64_t node);
 
 /* ---- reading */
 /* See cluster/common/read.h. The caller limits the number of reads. */

@@ -61,38 +61,19 @@ static uint64_t smaller(uint64_t a, uint64_t b)
     return a == 0 || (b != 0 && b < a) ? b : a;
 }
 
-uint64_t resource_least_storage(const struct resource_report *reports,
-                                uint64_t nodes)
-{
-    uint64_t least = 0;
-    CLUSTER_FOREACH_NODE (id, nodes) {
-        least = smaller(least, reports[id].storage_capacity);
-    }
-    return least;
-}
-
-static uint64_t budget_or_most(const struct resource_report *r)
-{
-    return r->disk_budget != 0 ? r->disk_budget : UINT64_MAX;
-}
-
 /* The most that enough live voters have to be a majority, or that all have. */
 static uint64_t majority_budget(const struct resource_report *reports,
                                 uint64_t voters, uint64_t live)
 {
     int present = __builtin_popcountll(voters & live);
     int needed = __builtin_popcountll(voters) / 2 + 1;
-    uint64_t most = 0;
+    uint64_t budgets[CLUSTER_NODES_MAX + 1];
     CLUSTER_FOREACH_NODE (id, voters & live) {
-        uint64_t budget = budget_or_most(&reports[id]);
-        int count = 0;
-        CLUSTER_FOREACH_NODE (other, voters & live) {
-            count += budget_or_most(&reports[other]) >= budget;
-        }
-        if ((count >= needed || count == present) && budget > most) {
-            most = budget;
-        }
+        uint64_t budget = reports[id].disk_budget;
+        budgets[id] = budget != 0 ? budget : UINT64_MAX;
     }
+    uint64_t most = cluster_most_of(budgets, voters & live,
+                                    needed < present ? needed : present);
     return most != UINT64_MAX ? most : 0;
 }
 
@@ -100,14 +81,15 @@ void resource_summarize(struct resource_summary *s,
                         const struct resource_report *reports, uint64_t voters,
                         uint64_t live, uint64_t omissible)
 {
-    struct resource_summary now = {.storage_capacity =
-                                       resource_least_storage(reports, voters)};
+    struct resource_summary now = {0};
     bool complete = true;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct resource_report *r = &reports[id];
         uint64_t bit = CLUSTER_NODE_BIT(id);
         if ((voters & bit) != 0) {
             complete = complete && r->storage_capacity != 0;
+            now.storage_capacity =
+                smaller(now.storage_capacity, r->storage_capacity);
             now.memory_capacity =
                 smaller(now.memory_capacity, r->memory_capacity);
         }

@@ -57,9 +57,4 @@ void resource_summarize(struct resource_summary *s,
                         const struct resource_report *reports, uint64_t voters,
                         uint64_t live, uint64_t omissible);
 
-/* The least storage_capacity that one of `nodes` (one bit per id) reports, or 0
- * if none has. `reports` is indexed by id. */
-uint64_t resource_least_storage(const struct resource_report *reports,
-                                uint64_t nodes);
-
 #endif

@@ -37,39 +37,18 @@ void store_summary_decode(struct cluster_stores *s, struct reader *in)
     *s = (struct cluster_stores){.snapshot_no_space = reader_u64(in)};
 }
 
-/* The most that `needed` voters can use. A voter without a current report
- * counts as having no space. */
-static uint64_t usable_by(const struct store_report *reports, uint64_t voters,
-                          uint64_t reporting, int needed)
-{
-    uint64_t usable[CLUSTER_NODES_MAX + 1] = {0};
-    CLUSTER_FOREACH_NODE (id, voters) {
-        bool is_known = (reporting & CLUSTER_NODE_BIT(id)) != 0;
-        usable[id] = is_known ? reports[id].usable : 0;
-    }
-    uint64_t most = 0;
-    CLUSTER_FOREACH_NODE (id, voters) {
-        int count = 0;
-        CLUSTER_FOREACH_NODE (other, voters) {
-            count += usable[other] >= usable[id];
-        }
-        if (usable[id] > most && count >= needed) {
-            most = usable[id];
-        }
-    }
-    return most;
-}
-
 struct cluster_stores
 store_summarize(const struct store_report reports[CLUSTER_NODES_MAX + 1],
                 uint64_t voters, uint64_t current)
 {
     int count = __builtin_popcountll(voters);
     struct cluster_stores s = {.voters = voters};
+    uint64_t usable[CLUSTER_NODES_MAX + 1] = {0}; /* without a current report */
     CLUSTER_FOREACH_NODE (id, voters & current) {
-        s.reporting |= reports[id].usable != 0 ? CLUSTER_NODE_BIT(id) : 0;
+        usable[id] = reports[id].usable;
+        s.reporting |= usable[id] != 0 ? CLUSTER_NODE_BIT(id) : 0;
     }
-    s.usable_min = usable_by(reports, voters, s.reporting, count / 2 + 1);
+    s.usable_min = cluster_most_of(usable, voters, count / 2 + 1);
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct store_report *r = &reports[id];
         uint64_t bit = CLUSTER_NODE_BIT(id);

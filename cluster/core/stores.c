@@ -1,6 +1,8 @@
 /* Passes this node's store_report to the leader, and the result to the user. */
 #include "cluster/core/internal.h"
 
+#include <assert.h>
+
 void core_report_store(struct core *c, const struct store_report *r)
 {
     struct store_report *own = &c->store_reports[c->opt.id];
@@ -20,12 +22,9 @@ const struct cluster_stores *core_stores(const struct core *c)
     return &c->stores;
 }
 
-uint64_t core_least_storage(const struct core *c, uint64_t nodes)
+const struct resource_report *core_report_of(const struct core *c,
+                                             uint64_t node)
 {
-    return resource_least_storage(c->reports, nodes);
-}
-
-uint64_t core_memory_of(const struct core *c, uint64_t node)
-{
-    return node <= CLUSTER_NODES_MAX ? c->reports[node].memory_capacity : 0;
+    assert(node <= CLUSTER_NODES_MAX);
+    return &c->reports[node];
 }

@@ -213,14 +213,10 @@ const struct cluster_stores *cluster_stores(const struct cluster *c)
     return core_stores(c->node->core);
 }
 
-uint64_t cluster_least_storage(const struct cluster *c, uint64_t nodes)
+const struct resource_report *cluster_report_of(const struct cluster *c,
+                                                uint64_t node)
 {
-    return core_least_storage(c->node->core, nodes);
-}
-
-uint64_t cluster_memory_of(const struct cluster *c, uint64_t node)
-{
-    return core_memory_of(c->node->core, node);
+    return core_report_of(c->node->core, node);
 }
 
 void cluster_set_busy(struct cluster *c, bool busy)

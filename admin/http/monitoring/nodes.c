@@ -84,7 +84,7 @@ static void status_told(struct request *q, struct job *j)
         buf_add_str(&text, "the cluster is frozen after a restore: messages "
                            "that must be stored are refused\n");
     }
-    if (s->full) {
+    if (s->refusal == CLUSTER_REFUSES_DISK) {
         buf_add_str(
             &text,
             "the disk is full, or the store has reached storage_map_size: "

@@ -35,16 +35,10 @@ static uint64_t bytes_of_lane(const struct quotas *q, const struct lane *lane)
 
 uint64_t quota_disk_use_of_letters(const struct quotas *q)
 {
-    uint64_t bytes = 0;
-    struct ordered_pos pos = ordered_first();
-    const struct lane *lane = NULL;
-    while ((lane = lanes_named_next(q->lanes, &pos)) != NULL) {
-        bytes += lane_disk_bytes(lane);
-    }
-    return bytes * q->page_percent / 100;
+    return lanes_named_bytes(q->lanes) * q->page_percent / 100;
 }
 
-static uint64_t bytes_of_backlog(const struct quotas *q, struct quota_backlog b)
+uint64_t quota_disk_use_of(const struct quotas *q, struct quota_backlog b)
 {
     uint64_t bytes = b.held_bytes + bytes_of_lane(q, b.lane);
     if (b.has_letters) {
@@ -55,11 +49,6 @@ static uint64_t bytes_of_backlog(const struct quotas *q, struct quota_backlog b)
         bytes += sides.bytes + sides.count * LANE_RECORD_BYTES;
     }
     return bytes * q->page_percent / 100;
-}
-
-uint64_t quota_disk_use_of(const struct quotas *q, struct quota_backlog backlog)
-{
-    return bytes_of_backlog(q, backlog);
 }
 
 /* What a backlog is measured against: its tenant's bound, or the cluster's. */
@@ -127,7 +116,7 @@ static bool fills(const struct quotas *q, struct quota_backlog b,
 {
     struct quota_gauge *g = &f->gauge;
     if (g->use < g->bound && has_share(q, b, f)) {
-        uint64_t own = bytes_of_backlog(q, b);
+        uint64_t own = quota_disk_use_of(q, b);
         *g = (struct quota_gauge){
             own, quota_percent(own + g->bound - g->use, q->share),
             QUOTA_OF_BACKLOG};
@@ -177,7 +166,7 @@ bool quota_disk_limits_letters(const struct quotas *q,
     uint64_t few = quota_percent(f.gauge.bound, FEW_LETTERS_PERCENT) /
                    (lists > 0 ? lists : 1);
     return list != NULL &&
-           bytes_of_backlog(q, (struct quota_backlog){.lane = list}) > few;
+           quota_disk_use_of(q, (struct quota_backlog){.lane = list}) > few;
 }
 
 static bool is_at(const struct frame *f, unsigned percent)
@@ -202,7 +191,8 @@ bool quota_disk_is_within_room(const struct quotas *q,
                                struct quota_backlog backlog, uint64_t more,
                                unsigned percent)
 {
-    uint64_t size = bytes_of_backlog(q, backlog) + more * q->page_percent / 100;
+    uint64_t size =
+        quota_disk_use_of(q, backlog) + more * q->page_percent / 100;
     unsigned shares = q->share * q->share / 100;
     const struct quota_gauge all =
         cluster_frame(q, shares < percent ? shares : percent).gauge;
@@ -219,8 +209,8 @@ static bool is_small(const struct quotas *q, struct quota_backlog b)
     const struct holder *tenant = holder_tenant(b.holder);
     uint64_t lanes = holdings_use(q->holdings, tenant, USE_LANES);
     return q->share < 100 &&
-           bytes_of_backlog(q, b) < quota_use(q, tenant, QUOTA_BACKLOG, NULL) /
-                                        2 / (lanes > 0 ? lanes : 1);
+           quota_disk_use_of(q, b) < quota_use(q, tenant, QUOTA_BACKLOG, NULL) /
+                                         2 / (lanes > 0 ? lanes : 1);
 }
 
 bool quota_disk_spares(const struct quotas *q, const struct holder *holder,

@@ -27,8 +27,7 @@ uint64_t quota_disk_use(const struct quotas *q);
 bool quota_disk_is_at(const struct quotas *q, unsigned percent);
 
 /* The same for one backlog. A shared message counts in part. */
-uint64_t quota_disk_use_of(const struct quotas *q,
-                           struct quota_backlog backlog);
+uint64_t quota_disk_use_of(const struct quotas *q, struct quota_backlog b);
 
 /* False if no backlog can be at a bound. Cheap enough for each message. */
 bool quota_disk_is_tight(const struct quotas *q);

@@ -1,6 +1,7 @@
 #include "broker/state/routing/letter_threshold.h"
 
 #include "base/saturating.h"
+#include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/letters.h"
@@ -77,7 +78,7 @@ bool letter_threshold_review(struct machine *m, uint64_t now_ms)
     t->page_bytes = max_u64(t->share, kept);
     bool is_high = t->page_bytes > percent_of_bound(m, SPARED_PERCENT_MAX(m));
     if (is_high && !t->is_high) {
-        t->inherited_bytes = letters_disk_bytes(m);
+        t->inherited_bytes = lanes_named_bytes(m->lanes);
     }
     t->is_high = is_high;
     return is_high || used > t->page_bytes;
@@ -91,7 +92,8 @@ void letter_threshold_limit_growth(struct machine *m)
     if (!t->is_high) {
         return;
     }
-    uint64_t growth = saturating_sub(letters_disk_bytes(m), t->inherited_bytes);
+    uint64_t growth =
+        saturating_sub(lanes_named_bytes(m->lanes), t->inherited_bytes);
     if (growth > 0) {
         uint64_t without = saturating_sub(quota_disk_use(m->quotas),
                                           backlog_page_bytes(m, growth));

@@ -267,17 +267,6 @@ static struct share_policy policy_of(const struct machine *m,
     return policy;
 }
 
-uint64_t letters_disk_bytes(const struct machine *m)
-{
-    uint64_t total = 0;
-    struct ordered_pos pos = ordered_first();
-    const struct lane *lane = NULL;
-    while ((lane = lanes_named_next(m->lanes, &pos)) != NULL) {
-        total += lane_disk_bytes(lane);
-    }
-    return total;
-}
-
 static uint64_t pages_of(const struct machine *m, const struct lane *lane)
 {
     return backlog_page_bytes(m, lane_disk_bytes(lane));

@@ -77,8 +77,6 @@ const char *letter_reason_name(enum letter_reason reason);
  * the item. False if it is malformed. */
 bool letter_decode(struct letter *out, uint32_t lane,
                    const struct lane_item *item);
-/* The estimated size of all dead letters. Linear in the number of lists. */
-uint64_t letters_disk_bytes(const struct machine *m);
 unsigned letters_trim_percent(const struct machine *m);
 unsigned letters_floor_percent(const struct machine *m);
 /* Can this named lane lose letters because queue_disk_max is short? */

@@ -43,7 +43,6 @@ void hardware_pressure_status(const struct sim_node *n,
     const struct hardware_process *p = &n->hardware->process;
     out->refusal = p->decision.refusal;
     out->refusal_node = p->decision.refusal_node;
-    out->full = p->decision.refusal == CLUSTER_REFUSES_DISK;
     out->disk = (struct cluster_disk){.capacity = p->verdict.capacity,
                                       .available = p->verdict.room,
                                       .reserve = p->verdict.reserve,

@@ -48,7 +48,7 @@ static enum log_fault own_log_fault(const struct http *h)
 const char *data_health_storage(const struct http *h,
                                 const struct cluster_status *s)
 {
-    if (s->full) {
+    if (s->refusal == CLUSTER_REFUSES_DISK) {
         return "full";
     }
     bool intact = s->data_faults[s->id] == CLUSTER_DATA_INTACT &&

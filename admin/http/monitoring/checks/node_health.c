@@ -101,7 +101,8 @@ static void check_progress(struct http *h, struct findings *out)
                                          s->stalled_ms / 1000);
         finding_advise(f, "check the disks of the voters; if large messages "
                           "fill a slow link, lower max_packet_size");
-    } else if (s->lease && !s->full && s->waited_ms >= PAUSED_MS) {
+    } else if (s->lease && s->refusal != CLUSTER_REFUSES_DISK &&
+               s->waited_ms >= PAUSED_MS) {
         struct finding *f = findings_add(
             out, ALARM_CLUSTER_SLOW, NO_SUBJECT,
             "this node has waited %u s for a commit", s->waited_ms / 1000);

@@ -54,7 +54,7 @@ static void check_disk(struct resource_checks *c, struct http *h,
                        struct findings *out)
 {
     const struct cluster_disk *disk = &h->status.disk;
-    if (h->status.full) {
+    if (h->status.refusal == CLUSTER_REFUSES_DISK) {
         report_full_disks(c, h, out);
     }
     if (disk->low ||

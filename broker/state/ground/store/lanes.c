@@ -178,6 +178,17 @@ struct ordered_pos lanes_named_seek(const struct lanes *ls, struct bytes name)
     return ordered_seek(&ls->by_name, name_before, &name);
 }
 
+uint64_t lanes_named_bytes(const struct lanes *ls)
+{
+    uint64_t bytes = 0;
+    struct ordered_pos pos = ordered_first();
+    const struct lane *lane = NULL;
+    while ((lane = lanes_named_next(ls, &pos)) != NULL) {
+        bytes += lane_disk_bytes(lane);
+    }
+    return bytes;
+}
+
 struct lane *lanes_named_next(const struct lanes *ls, struct ordered_pos *pos)
 {
     struct lane *lane = ordered_at(&ls->by_name, *pos);

@@ -11,5 +11,7 @@
 struct ordered_pos lanes_named_seek(const struct lanes *ls, struct bytes name);
 /* Returns the lane at *pos and advances, or NULL at the end. */
 struct lane *lanes_named_next(const struct lanes *ls, struct ordered_pos *pos);
+/* The sum of their lane_disk_bytes(). */
+uint64_t lanes_named_bytes(const struct lanes *ls);
 
 #endif
