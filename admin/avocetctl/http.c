@@ -9,6 +9,7 @@
 #include <curl/curl.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,6 +31,7 @@ struct transfer {
 
     CURL *curl; /* NULL: it could not begin */
     struct curl_slist *sent_headers;
+    bool is_running; /* in a batch */
     CURLcode code;
     long status;
     struct buf body;
@@ -531,63 +533,84 @@ struct api_batch {
     CURLM *multi; /* NULL: every request fails */
     struct transfer transfers[API_BATCH_MAX];
     char *texts[API_BATCH_MAX];
-    size_t count, taken;
+    size_t added, taken; /* the arrays are rings */
+    bool reads_bodies, has_unsent;
+    sighandler_t on_broken_pipe; /* to restore */
 };
 
-struct api_batch *api_batch_create(const struct api *api)
+struct api_batch *api_batch_create(const struct api *api, bool reads_bodies)
 {
     struct api_batch *b = mem_zalloc(1, sizeof *b);
     b->api = api;
+    b->reads_bodies = reads_bodies;
+    /* libcurl would do this for each transfer, whenever any makes progress. */
+    b->on_broken_pipe = signal(SIGPIPE, SIG_IGN);
     b->multi = curl_multi_init();
     (void)curl_multi_setopt(b->multi, CURLMOPT_MAXCONNECTS,
                             (long)API_BATCH_MAX);
     return b;
 }
 
+static bool discard(void *ctx, struct bytes piece)
+{
+    return true;
+}
+
 void api_batch_add(struct api_batch *b, const char *method, const char *path,
                    json_t *body)
 {
-    assert(b->count < API_BATCH_MAX && b->taken == 0);
-    struct transfer *t = &b->transfers[b->count];
-    b->texts[b->count] = body_text(body);
-    *t = transfer_of_text(b->api, method, path, b->texts[b->count++]);
+    assert(b->added - b->taken < API_BATCH_MAX);
+    size_t slot = b->added++ % API_BATCH_MAX;
+    struct transfer *t = &b->transfers[slot];
+    b->texts[slot] = body_text(body);
+    *t = transfer_of_text(b->api, method, path, b->texts[slot]);
+    t->take = b->reads_bodies ? NULL : discard;
     transfer_begin(t);
     if (t->curl != NULL) {
         (void)curl_easy_setopt(t->curl, CURLOPT_PRIVATE, t);
-        (void)curl_multi_add_handle(b->multi, t->curl);
+        (void)curl_easy_setopt(t->curl, CURLOPT_NOSIGNAL, 1L);
+        t->is_running = curl_multi_add_handle(b->multi, t->curl) == CURLM_OK;
+        b->has_unsent = true;
     }
 }
 
-void api_batch_run(struct api_batch *b)
+/* Sends and receives what it can without waiting. */
+static bool batch_advance(struct api_batch *b)
 {
     int left = 0;
-    while (curl_multi_perform(b->multi, &left) == CURLM_OK && left > 0 &&
-           curl_multi_poll(b->multi, NULL, 0, POLL_MS, NULL) == CURLM_OK) {
-    }
+    bool works = curl_multi_perform(b->multi, &left) == CURLM_OK;
     const CURLMsg *done = NULL;
     while ((done = curl_multi_info_read(b->multi, &left)) != NULL) {
         char *own = NULL;
         (void)curl_easy_getinfo(done->easy_handle, CURLINFO_PRIVATE, &own);
-        ((struct transfer *)(void *)own)->code = done->data.result;
+        struct transfer *t = (struct transfer *)(void *)own;
+        t->code = done->data.result;
+        t->is_running = false;
     }
+    b->has_unsent = false;
+    return works;
 }
 
 int api_batch_take(struct api_batch *b, struct api_reply *out, char *error)
 {
-    assert(b->taken < b->count);
-    struct transfer *t = &b->transfers[b->taken];
+    assert(b->taken < b->added);
+    size_t slot = b->taken++ % API_BATCH_MAX;
+    struct transfer *t = &b->transfers[slot];
+    bool works = !b->has_unsent || batch_advance(b);
+    while (works && t->is_running) {
+        works = curl_multi_poll(b->multi, NULL, 0, POLL_MS, NULL) == CURLM_OK &&
+                batch_advance(b);
+    }
     (void)curl_multi_remove_handle(b->multi, t->curl);
     int rc = take_reply(t, out, error);
-    body_text_free(b->texts[b->taken++]);
-    if (b->taken == b->count) {
-        b->taken = b->count = 0;
-    }
+    body_text_free(b->texts[slot]);
     return rc;
 }
 
 void api_batch_destroy(struct api_batch *b)
 {
-    assert(b->count == 0);
+    assert(b->taken == b->added);
     (void)curl_multi_cleanup(b->multi);
+    (void)signal(SIGPIPE, b->on_broken_pipe);
     mem_free(b);
 }

@@ -52,19 +52,17 @@ const char *api_error_text(int status, const json_t *body);
 void api_reply_close(struct api_reply *r);
 
 /* Requests that run at the same time, so that they share their commits. A batch
- * keeps its connections for its next run. If the other side has closed one
- * meanwhile, the request is sent again. */
+ * reuses its connections. If the other side has closed one meanwhile, the
+ * request is sent again. SIGPIPE is ignored while a batch exists. */
 #define API_BATCH_MAX 64u
 struct api_batch;
-struct api_batch *api_batch_create(const struct api *api);
-/* As api_call(), for at most API_BATCH_MAX requests. `method` must outlive the
- * run. */
+/* Unless it `reads_bodies`, a reply with status 200 has none. */
+struct api_batch *api_batch_create(const struct api *api, bool reads_bodies);
+/* As api_call(), while fewer than API_BATCH_MAX requests have not been taken.
+ * `method` must outlive the request. */
 void api_batch_add(struct api_batch *b, const char *method, const char *path,
                    json_t *body);
-/* Sends them, and waits for all responses. */
-void api_batch_run(struct api_batch *b);
-/* Call it once for each request, in their order. Returns as api_call(). The
- * last call empties the batch. */
+/* Sends the new requests, and waits for the oldest. Returns as api_call(). */
 int api_batch_take(struct api_batch *b, struct api_reply *out, char *error);
 /* The batch must be empty. */
 void api_batch_destroy(struct api_batch *b);

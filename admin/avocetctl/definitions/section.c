@@ -211,8 +211,8 @@ struct sender {
 
     const char *query;
     struct api_batch *batch;
-    const char *names[API_BATCH_MAX];
-    size_t count;
+    const char *names[API_BATCH_MAX]; /* a ring */
+    size_t added, taken;
     int rc; /* UNREACHABLE wins over other errors */
 };
 
@@ -240,13 +240,17 @@ static int take_answer(struct sender *to, const char *name)
     return rc;
 }
 
+static void take_answers(struct sender *to, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        note_result(to,
+                    take_answer(to, to->names[to->taken++ % API_BATCH_MAX]));
+    }
+}
+
 static void flush(struct sender *to)
 {
-    api_batch_run(to->batch);
-    for (size_t i = 0; i < to->count; i++) {
-        note_result(to, take_answer(to, to->names[i]));
-    }
-    to->count = 0;
+    take_answers(to, to->added - to->taken);
 }
 
 /* Is it the policy of one queue? */
@@ -266,9 +270,12 @@ static void submit(struct sender *to, const char *name, json_t *value)
     api_batch_add(to->batch, change.method, path, change.body);
     mem_free(path);
     mem_free(change.path);
-    to->names[to->count++] = name;
-    if (to->count == API_BATCH_MAX || !is_independent(to->section, name)) {
+    to->names[to->added++ % API_BATCH_MAX] = name;
+    if (!is_independent(to->section, name)) {
         flush(to);
+    } else if (to->added - to->taken == API_BATCH_MAX) {
+        /* The node works on one half while the other is renewed. */
+        take_answers(to, API_BATCH_MAX / 2);
     }
 }
 
@@ -324,7 +331,7 @@ static int send_all(struct sender *to, json_t *entries)
 {
     bool are_lists = to->section->id == SECTION_RULES && !to->removes;
     to->query = to->is_dry_run ? "?dry_run=true" : "";
-    to->batch = api_batch_create(&to->control->api);
+    to->batch = api_batch_create(&to->control->api, to->is_dry_run);
     for (void *it = json_object_iter(entries); it != NULL && goes_on(to);) {
         json_t *part = json_object();
         for (; it != NULL && json_object_size(part) < PART_MAX;
