@@ -64,6 +64,25 @@ class PagesTest(SeekCase):
             self.check(path, "topic", own)
         self.assertEqual(self.get("/subscriptions?limit=1")["meta"]["count"], 6 * len(clients))
 
+    def test_subscriptions_change_before_a_page(self):
+        clients = [self.client(f"meter-{number}", clean=number == 3) for number in range(8)]
+        for number, client in enumerate(clients):
+            self.addCleanup(self.node.api, f"/api/v5/clients/meter-{number}/session", "DELETE")
+            client.subscribe(["$share/meters/a", "$share/meters/b"], 0)
+        for change in (lambda: clients[0].subscribe("plain", 1),
+                       lambda: clients[0].unsubscribe("plain"),
+                       lambda: clients[1].subscribe("$share/meters/c", 0),
+                       lambda: clients[1].unsubscribe("$share/meters/a"),
+                       lambda: self.call(204, "DELETE", "/clients/meter-2/session"),
+                       lambda: self.call(204, "DELETE", "/clients/meter-3")):
+            before = self.get("/subscriptions?limit=1000")["data"]
+            self.get("/subscriptions?limit=10&page=2")
+            change()
+            wait_until(lambda: self.get("/subscriptions?limit=1000")["data"] != before, 60,
+                       "the change")
+            self.assertEqual(self.get("/subscriptions?limit=10&page=2")["data"],
+                             self.get("/subscriptions?limit=1000")["data"][10:20])
+
     def test_clients_of_a_user(self):
         names = [f"pump-{number}" for number in range(12)]
         for number, name in enumerate(names):
@@ -151,9 +170,14 @@ class CostTest(SeekCase):
                    "/subscriptions?clientid=stored&page={last}")
 
     def test_clients_of_a_user(self):
-        self.check(lambda rows: [
-            mqtt.Client(self.node.mqtt, f"device-{n}", clean=False, username="fleet").disconnect()
-            for n in rows], 8000, "/clients?username=fleet&page={last}", "/clients?page={last}")
+        def add(rows):
+            for n in rows:
+                client = mqtt.Client(self.node.mqtt, f"device-{n}", clean=False, username="fleet")
+                client.subscribe(f"devices/{n}", 1)
+                client.disconnect()
+
+        self.check(add, 8000, "/clients?username=fleet&page={last}", "/clients?page={last}",
+                   "/subscriptions?page={last}")
 
     def test_queues(self):
         worker = self.client("worker")

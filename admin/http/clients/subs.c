@@ -10,6 +10,8 @@
 
 /* Sessions of a worker per turn. */
 #define WORKER_SLICE 500u
+/* Sessions that a turn passes over without reading their subscriptions. */
+#define SEEK_SLICE 10000u
 /* A slice also ends when its rows have this size. */
 #define SLICE_BYTES (1u << 20)
 
@@ -317,6 +319,21 @@ static bool look_at_session(void *ctx, const struct machine_session *s)
     return true;
 }
 
+static void seek_page(struct sub_scan *scan, struct machine *m)
+{
+    struct sub_window *w = &scan->window;
+    if (sub_filter_any(&scan->filter) || rows_before_page(w) == 0) {
+        return;
+    }
+    uint64_t after = 0;
+    uint64_t rank = machine_subscriptions_seek(m, w->skip, SEEK_SLICE, &after);
+    if (rank > w->matched) {
+        w->matched = rank;
+        scan->after = after;
+        scan->inside = 0;
+    }
+}
+
 static void machine_run(void *owner, struct job *j)
 {
     struct sub_scan *scan = (struct sub_scan *)j;
@@ -331,6 +348,7 @@ static void machine_run(void *owner, struct job *j)
     }
     scan->has_begun = true;
     scan->end = true;
+    seek_page(scan, slice.machine);
     machine_sessions_list(slice.machine, scan->after, look_at_session, &slice);
     (void)end_by_count(scan, count);
 }

@@ -7,6 +7,7 @@
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
+#include "broker/state/model/session_mark.h"
 #include "broker/state/model/session_users.h"
 #include "broker/state/model/settings_private.h"
 
@@ -46,9 +47,8 @@ static void session_fill(const struct machine *m, const struct session *s,
             queue_waiting(&s->durable->queue) + held_count(&s->durable->queue);
         out->inflight = s->durable->queue.inflight;
         out->dropped = s->durable->queue.dropped;
-        out->subscriptions = s->durable->subscription_count;
     }
-    out->subscriptions += s->membership_count;
+    out->subscriptions = session_count_subscriptions(s);
 }
 
 bool machine_session_get(const struct machine *m, struct bytes client_id,
@@ -227,6 +227,18 @@ void machine_subscriptions_list_from(
                           ctx)) {
         list_shared(s, 0, fn, ctx);
     }
+}
+
+uint64_t machine_subscriptions_seek(struct machine *m, uint64_t rank,
+                                    size_t steps, uint64_t *after)
+{
+    const struct session_mark *mark = &m->sessions.mark;
+    session_mark_move(&m->sessions, rank, steps);
+    if (mark->rank == 0 || mark->rank > rank) {
+        return 0;
+    }
+    *after = container_of(mark->last, struct session, all)->row.key;
+    return mark->rank;
 }
 
 bool machine_subscriptions_count(const struct machine *m, uint64_t out[2][3])

@@ -85,6 +85,11 @@ void machine_subscriptions_list(
 void machine_subscriptions_list_from(
     struct machine *m, uint64_t session, uint64_t skip,
     bool (*fn)(void *ctx, const struct machine_subscription *s), void *ctx);
+/* Passes over whole sessions that have at most `rank` subscriptions in all, and
+ * returns that number. Unless it is 0, *after is the last one's id. It goes up
+ * to `steps` sessions from where the last call ended, so it may pass fewer. */
+uint64_t machine_subscriptions_seek(struct machine *m, uint64_t rank,
+                                    size_t steps, uint64_t *after);
 /* How many those functions list for all sessions, by `durable` and by QoS.
  * False while the rows of an ended session are being freed. */
 bool machine_subscriptions_count(const struct machine *m, uint64_t out[2][3]);

@@ -52,7 +52,7 @@ static void end_subscriptions(struct machine *m, struct group *g)
             s->lost_stream = true;
         }
         if (s != NULL) { /* an absent member has none */
-            s->membership_count -= !member->leaving;
+            memberships_count(m, s, member->leaving ? 0 : -1);
             machine_recharge(m, s);
         }
         groups_leave(m->groups, member);

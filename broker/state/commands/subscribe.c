@@ -149,7 +149,7 @@ static uint8_t join(struct machine *m, struct session *s,
     uint64_t group_id = machine_new_id(m);
     uint64_t id = machine_new_id(m);
     scatter_packet_ids(m, s, id);
-    s->membership_count += membership(m, s, t) == NULL;
+    memberships_count(m, s, membership(m, s, t) == NULL ? 1 : 0);
     struct group_member *gm =
         groups_join(m->groups, group_id, id, t->group, t->filter, &options, absent);
     filter_group_add(filter_make(m, t->filter), gm->group);
@@ -386,7 +386,7 @@ uint8_t machine_unsubscribe(struct machine *m, struct session *s,
     struct group_member *gm = t.group.len > 0 ? membership(m, s, &t) : NULL;
     if (gm != NULL) {
         groups_unsubscribe(m->groups, gm);
-        s->membership_count--;
+        memberships_count(m, s, -1);
         machine_recharge(m, s);
         return REASON_SUCCESS;
     }

@@ -9,6 +9,7 @@
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/held_topics.h"
+#include "broker/state/model/session_mark.h"
 #include "broker/state/model/session_row.h"
 #include "broker/state/model/session_users.h"
 
@@ -27,7 +28,7 @@ void sessions_init(struct sessions *ss)
 {
     *ss = (struct sessions){0};
     list_init(&ss->all);
-    ss->last_logged = &ss->all;
+    ss->last_logged = ss->mark.last = &ss->all;
 }
 
 struct bytes session_text(const struct session *s, enum session_text which)
@@ -129,6 +130,7 @@ static void all_add(struct sessions *ss, struct session *s)
     }
     list_insert_between(ss->last_logged, ss->last_logged->next, &s->all);
     ss->last_logged = &s->all;
+    session_mark_note_added(ss, s);
 }
 
 static void all_remove(struct sessions *ss, struct session *s)
@@ -136,6 +138,7 @@ static void all_remove(struct sessions *ss, struct session *s)
     if (ss->last_logged == &s->all) {
         ss->last_logged = s->all.prev;
     }
+    session_mark_note_removed(ss, s);
     list_remove(&s->all);
 }
 
@@ -426,6 +429,8 @@ void session_remove(struct machine *m, struct session *s)
     session_touch(m, s);
     name_remove(m, s);
     session_users_remove(&m->sessions, s);
+    session_mark_note_change(&m->sessions, s,
+                             -(int64_t)session_count_subscriptions(s));
     s->ended = true;
     uint64_t id = s->row.key;
     pending_free(s);

@@ -91,7 +91,8 @@ struct session {
     bool excused; /* from CLOSED until session_detach(): see command_closed */
     bool gives_up_jobs; /* likewise: no claim may keep them */
     bool announced; /* no sink missed this connection's connected event */
-    bool lost_stream; /* one that it read was deleted while it was offline */
+    bool lost_stream : 1; /* one that it read was deleted while it was offline */
+    bool before_mark : 1; /* see session_mark.h */
     uint32_t text_len[SESSION_TEXTS];
     uint8_t *text; /* one after the other */
 };
@@ -102,6 +103,10 @@ struct sessions {
     struct pairs by_user;     /* see session_users.h */
     struct list all;          /* logged ones by id, then volatile ones */
     struct list *last_logged; /* where the next logged one goes behind */
+    struct session_mark {
+        struct list *last; /* in `all`: the last link before the mark */
+        uint64_t rank;     /* subscriptions before the mark */
+    } mark;
     uint64_t count, online, durable;
     uint64_t volatile_named; /* in by_name, but not in the log */
 };
@@ -131,6 +136,8 @@ void session_detach(struct machine *m, struct session *s);
 /* subs.c: the parts of session_detach() and session_sweep() for groups. */
 void memberships_disconnect(struct machine *m, struct session *s,
                             bool may_claim);
+/* The only way to change `membership_count` of a running machine. */
+void memberships_count(struct machine *m, struct session *s, int change);
 void memberships_end(struct machine *m, struct session *s);
 /* Its member stays in the group, and awaits a claim: see claims.h. */
 void session_release_member(struct machine *m, struct session *s,

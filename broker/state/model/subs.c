@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/session_mark.h"
 
 #include <assert.h>
 
@@ -206,6 +207,7 @@ subscription_enter(struct machine *m, struct session *s, struct filter *f)
     ordered_insert(&f->subs, subscription_seek(f, s->row.key), sub);
     list_push_back(&s->durable->subscriptions, &sub->link);
     s->durable->subscription_count++;
+    session_mark_note_change(&m->sessions, s, 1);
     s->durable->subscription_bytes += subscription_price(filter_text(f));
     machine_recharge(m, s);
     m->subs.subscriptions++;
@@ -264,6 +266,7 @@ void subscription_remove(struct machine *m, struct subscription *sub)
     f->durable -= sub->qos > 0;
     list_remove(&sub->link);
     sub->session->durable->subscription_count--;
+    session_mark_note_change(&m->sessions, sub->session, -1);
     sub->session->durable->subscription_bytes -=
         subscription_price(filter_text(f));
     machine_recharge(m, sub->session);
@@ -508,10 +511,16 @@ int interest_load(struct machine *m, uint64_t id, struct bytes value)
 
 /* ---- shared subscriptions */
 
+void memberships_count(struct machine *m, struct session *s, int change)
+{
+    s->membership_count += (uint32_t)change;
+    session_mark_note_change(&m->sessions, s, change);
+}
+
 void session_release_member(struct machine *m, struct session *s,
                             struct group_member *gm)
 {
-    s->membership_count -= !gm->leaving;
+    memberships_count(m, s, gm->leaving ? 0 : -1);
     groups_make_absent(m->groups, gm, session_text(s, SESSION_CLIENT_ID));
     machine_recharge(m, s);
 }
@@ -552,6 +561,6 @@ void memberships_end(struct machine *m, struct session *s)
                      container_of(s->memberships.next, struct group_member,
                                   session_link));
     }
-    s->membership_count = 0;
+    memberships_count(m, s, -(int)s->membership_count);
     machine_recharge(m, s);
 }

@@ -28,6 +28,8 @@ static void do_open(void)
     uint64_t number = w->conn_count++;
     struct conn *c = &w->conns[number];
     uint64_t node = 1 + below(2);
+    uint64_t after = 0; /* the invariants check the mark that this moves */
+    (void)machine_subscriptions_seek(w->f->m[0], number % 7 * 5, 4, &after);
     *c = (struct conn){.used = true,
                        .node = node,
                        .incarnation = w->incarnation[node],

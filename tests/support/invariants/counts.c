@@ -7,6 +7,7 @@
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
+#include "broker/state/model/session_mark.h"
 #include "broker/state/model/session_users.h"
 
 /* ---- sessions */
@@ -97,6 +98,20 @@ static const char *check_list_counts(const struct machine *m)
     return NULL;
 }
 
+static const char *check_mark(const struct sessions *ss)
+{
+    bool is_before = ss->mark.last != &ss->all;
+    uint64_t rank = 0;
+    LIST_FOREACH_LINK (it, &ss->all) {
+        const struct session *s = container_of(it, struct session, all);
+        EXPECT(s->before_mark == is_before);
+        rank += is_before ? session_count_subscriptions(s) : 0;
+        is_before &= it != ss->mark.last;
+    }
+    EXPECT(!is_before && ss->mark.rank == rank);
+    return NULL;
+}
+
 static const char *check_sessions(const struct machine *m)
 {
     struct sessions sum = {0};
@@ -123,6 +138,7 @@ static const char *check_sessions(const struct machine *m)
     EXPECT(m->sessions.by_name.count == named);
     EXPECT(m->entries == entries);
     EXPECT(m->subs.subscriptions == subscriptions);
+    CHECK(check_mark(&m->sessions));
     return check_list_counts(m);
 }
 
