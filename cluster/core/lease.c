@@ -188,10 +188,8 @@ uint64_t lessor_horizon(const struct lessor *s, uint64_t voters, uint64_t self,
 {
     uint64_t heard[CLUSTER_NODES_MAX + 1];
     size_t n = 0;
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
-        if ((voters & CLUSTER_NODE_BIT(id)) != 0) {
-            heard[n++] = id == self ? now : s->nodes[id].heard;
-        }
+    CLUSTER_FOREACH_NODE (id, voters) {
+        heard[n++] = id == self ? now : s->nodes[id].heard;
     }
     if (n == 0) {
         return 0;

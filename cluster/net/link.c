@@ -230,9 +230,9 @@ size_t links_waiting(const struct links *l, uint64_t node)
 static bool flush_all(struct links *l)
 {
     bool lost = false;
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+    CLUSTER_FOREACH_NODE (id, l->seen) {
         struct link *k = l->link[id];
-        if (k == NULL || k->state != LINK_UP) {
+        if (k->state != LINK_UP) {
             continue;
         }
         if (k->broken) {
@@ -423,6 +423,7 @@ static struct link *link_get(struct links *l, uint64_t node)
         k->due = UINT64_MAX;
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
         l->link[node] = k;
+        l->seen |= CLUSTER_NODE_BIT(node);
     }
     return l->link[node];
 }
@@ -466,9 +467,9 @@ void links_members(struct links *l, const struct cluster_member *m, size_t n)
         members |= CLUSTER_NODE_BIT(m[i].id);
         link_set_member(link_get(l, m[i].id), m[i].address);
     }
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+    CLUSTER_FOREACH_NODE (id, l->seen) {
         struct link *k = l->link[id];
-        if (k != NULL && k->member && (members & CLUSTER_NODE_BIT(id)) == 0) {
+        if (k->member && (members & CLUSTER_NODE_BIT(id)) == 0) {
             link_forget_member(k);
         }
     }
@@ -542,12 +543,12 @@ const char *links_address(const struct links *l, uint64_t node)
 uint64_t links_next(const struct links *l)
 {
     uint64_t next = UINT64_MAX;
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+    CLUSTER_FOREACH_NODE (id, l->seen) {
         const struct link *k = l->link[id];
-        if (k != NULL && channel_more(&k->channel)) {
+        if (channel_more(&k->channel)) {
             return 0;
         }
-        if (k != NULL && k->due < next) {
+        if (k->due < next) {
             next = k->due;
         }
     }
@@ -570,12 +571,12 @@ static void link_look(struct link *k, uint64_t now_ms)
 
 void links_tick(struct links *l, uint64_t now_ms)
 {
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+    CLUSTER_FOREACH_NODE (id, l->seen) {
         struct link *k = l->link[id];
-        if (k != NULL && channel_more(&k->channel)) {
+        if (channel_more(&k->channel)) {
             on_readable(k->channel.fd, EV_READ, k);
         }
-        if (k == NULL || k->due > now_ms) {
+        if (k->due > now_ms) {
             continue;
         }
         switch (k->state) {
@@ -597,11 +598,9 @@ void links_destroy(struct links *l)
     if (l == NULL) {
         return;
     }
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
-        if (l->link[id] != NULL) {
-            link_release(l->link[id]);
-            mem_free(l->link[id]);
-        }
+    CLUSTER_FOREACH_NODE (id, l->seen) {
+        link_release(l->link[id]);
+        mem_free(l->link[id]);
     }
     channel_context_unref(l->opt.tls);
     mem_free(l->scratch);

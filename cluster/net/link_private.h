@@ -45,6 +45,7 @@ struct links {
     struct hello_origin origin;
     struct rand rand;
     struct link *link[CLUSTER_NODES_MAX + 1]; /* by id; NULL: never seen */
+    uint64_t seen;                            /* the ids that have one */
     uint8_t *scratch;
     bool used_fallback;
 };

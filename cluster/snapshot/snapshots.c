@@ -41,6 +41,7 @@ struct snapshots {
     struct hello_origin origin;
     struct tables *state;
     struct sending sending[CLUSTER_NODES_MAX + 1]; /* by node; 0: the export */
+    uint64_t highest; /* node that has used its place; bounds the loops */
     struct snapshot_receive *receiving;
     bool stopped; /* no events any more */
     bool staged;  /* the staging directory is in use by what was received */
@@ -195,7 +196,7 @@ void snapshots_state(struct snapshots *s, struct tables *state)
 
 void snapshots_checkpointed(struct snapshots *s, uint64_t index)
 {
-    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+    for (uint64_t node = 0; node <= s->highest; node++) {
         struct sending *to = &s->sending[node];
         if (to->state == SENDING_WAITS && index >= to->at_least) {
             sending_begin(to);
@@ -203,11 +204,17 @@ void snapshots_checkpointed(struct snapshots *s, uint64_t index)
     }
 }
 
+static struct sending *sending_of(struct snapshots *s, uint64_t node)
+{
+    assert(node != 0 && node <= CLUSTER_NODES_MAX);
+    s->highest = node > s->highest ? node : s->highest;
+    return &s->sending[node];
+}
+
 void snapshots_send(struct snapshots *s, uint64_t node, const char *address,
                     uint64_t at_least)
 {
-    assert(node != 0 && node <= CLUSTER_NODES_MAX);
-    struct sending *to = &s->sending[node];
+    struct sending *to = sending_of(s, node);
     if (to->state != SENDING_NONE) {
         return;
     }
@@ -227,8 +234,7 @@ void snapshots_send(struct snapshots *s, uint64_t node, const char *address,
 
 void snapshots_skip(struct snapshots *s, uint64_t node)
 {
-    assert(node != 0 && node <= CLUSTER_NODES_MAX);
-    struct sending *to = &s->sending[node];
+    struct sending *to = sending_of(s, node);
     if (to->state == SENDING_NONE) {
         to->state = SENDING_FAILED;
         to->due = 0;
@@ -256,7 +262,7 @@ void snapshots_fail_export(struct snapshots *s, const char *why)
 
 static bool any_sending(const struct snapshots *s, enum sending_state state)
 {
-    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+    for (uint64_t node = 0; node <= s->highest; node++) {
         if (s->sending[node].state == state) {
             return true;
         }
@@ -276,7 +282,7 @@ bool snapshots_waiting(const struct snapshots *s)
 
 void snapshots_interrupt(struct snapshots *s)
 {
-    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+    for (uint64_t node = 0; node <= s->highest; node++) {
         struct sending *to = &s->sending[node];
         switch (to->state) {
         case SENDING_ASKED:
@@ -304,7 +310,7 @@ static uint64_t oldest_reader(const struct snapshots *s)
 {
     uint64_t oldest = 0;
     uint64_t oldest_version = UINT64_MAX;
-    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+    for (uint64_t node = 0; node <= s->highest; node++) {
         uint64_t version = version_of(&s->sending[node]);
         if (version != 0 && version < oldest_version) {
             oldest = node;
@@ -489,7 +495,7 @@ void snapshots_message(struct snapshots *s, struct inbox_item *item)
 uint64_t snapshots_next(const struct snapshots *s)
 {
     uint64_t next = UINT64_MAX;
-    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+    for (uint64_t node = 0; node <= s->highest; node++) {
         const struct sending *to = &s->sending[node];
         if (to->state != SENDING_NONE && to->due < next) {
             next = to->due;
@@ -527,7 +533,7 @@ static void sending_tick(struct sending *to, uint64_t now_ms)
 
 void snapshots_tick(struct snapshots *s, uint64_t now_ms)
 {
-    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+    for (uint64_t node = 0; node <= s->highest; node++) {
         struct sending *to = &s->sending[node];
         if (to->state != SENDING_NONE && to->due <= now_ms) {
             sending_tick(to, now_ms);
