@@ -10,6 +10,7 @@
 #define BUF_LARGE (1u << 20)
 #define BUF_SLACK (16u << 10)
 #define BUF_MIN 64u
+#define UVARINT_BYTES_MAX 10U
 
 int bytes_compare(struct bytes a, struct bytes b)
 {
@@ -35,15 +36,16 @@ bool bytes_equal_secret(struct bytes a, struct bytes b)
 static __attribute__((noinline)) uint64_t long_uvarint(struct reader *r)
 {
     uint64_t value = 0;
-    const uint8_t *p = r->failed ? r->end : r->p;
-    for (unsigned shift = 0; shift < 64 && p != r->end; shift += 7) {
-        uint8_t byte = *p++;
-        if (shift == 63 && byte > 1) {
-            break; /* does not fit into 64 bits */
+    const uint8_t *p = r->p;
+    size_t left = r->failed ? 0 : reader_left(r);
+#pragma GCC unroll 10
+    for (size_t i = 0; i < UVARINT_BYTES_MAX; i++) {
+        if (i == left || (i == UVARINT_BYTES_MAX - 1 && p[i] > 1)) {
+            break; /* it is cut off, or does not fit into 64 bits */
         }
-        value |= (uint64_t)(byte & 0x7fu) << shift;
-        if ((byte & 0x80u) == 0) {
-            r->p = p;
+        value |= (uint64_t)(p[i] & 0x7fu) << 7 * i;
+        if (p[i] < 0x80u) {
+            r->p = p + i + 1;
             return value;
         }
     }
@@ -144,7 +146,7 @@ void buf_add_u64(struct buf *b, uint64_t v)
 
 void buf_add_uvarint(struct buf *b, uint64_t v)
 {
-    uint8_t *out = reserve(b, 10);
+    uint8_t *out = reserve(b, UVARINT_BYTES_MAX);
     size_t n = 0;
     while (v >= 0x80u) {
         out[n++] = (uint8_t)(v | 0x80u);
