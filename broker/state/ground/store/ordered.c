@@ -10,8 +10,11 @@
  * array of chunks stays short: 10 million elements have 80,000 chunks. */
 #define CHUNK_MAX 126u
 
+#define CHUNK_MIN 2U
+
 /* No chunk is empty. Its array has `cap` places, so that a small set is small.
- */
+ * An empty set that has had elements keeps a spare one of CHUNK_MIN places in
+ * chunks[0], because a queue's only job comes and goes with each message. */
 struct ordered_chunk {
     uint32_t len;
     uint32_t cap;
@@ -157,8 +160,21 @@ static struct ordered_chunk *chunk_insert(struct ordered *o, size_t at,
     return c;
 }
 
+static void chunk_resize(struct ordered *o, size_t at, uint32_t cap)
+{
+    if (o->chunks[at]->cap != cap) {
+        o->chunks[at] = mem_realloc(o->chunks[at], chunk_size(cap));
+        o->chunks[at]->cap = cap;
+    }
+}
+
 static void chunk_remove(struct ordered *o, size_t at)
 {
+    if (o->chunk_count == 1) {
+        chunk_resize(o, 0, CHUNK_MIN);
+        o->chunk_count = 0;
+        return;
+    }
     mem_free(o->chunks[at]);
     o->chunk_count--;
     memmove(&o->chunks[at], &o->chunks[at + 1],
@@ -187,19 +203,18 @@ static struct ordered_pos split(struct ordered *o, struct ordered_pos pos)
 
 static void chunk_grow(struct ordered *o, size_t at)
 {
-    struct ordered_chunk *c = o->chunks[at];
-    uint32_t cap = c->cap * 2 < CHUNK_MAX ? c->cap * 2 : CHUNK_MAX;
-    c = mem_realloc(c, chunk_size(cap));
-    c->cap = cap;
-    o->chunks[at] = c;
+    uint32_t doubled = o->chunks[at]->cap * 2;
+    chunk_resize(o, at, doubled < CHUNK_MAX ? doubled : CHUNK_MAX);
 }
 
 void ordered_insert(struct ordered *o, struct ordered_pos pos, void *element)
 {
     assert(element != NULL);
     if (pos.chunk == o->chunk_count) {
-        if (o->chunk_count == 0) {
-            (void)chunk_insert(o, 0, 2);
+        if (o->chunks == NULL) {
+            (void)chunk_insert(o, 0, CHUNK_MIN);
+        } else if (o->chunk_count == 0) {
+            o->chunk_count = 1; /* the spare one */
         }
         pos.chunk = o->chunk_count - 1;
         pos.at = o->chunks[pos.chunk]->len;
@@ -211,8 +226,10 @@ void ordered_insert(struct ordered *o, struct ordered_pos pos, void *element)
         chunk_grow(o, pos.chunk);
     }
     struct ordered_chunk *c = o->chunks[pos.chunk];
-    memmove(&c->elements[pos.at + 1], &c->elements[pos.at],
-            (c->len - pos.at) * sizeof(void *));
+    if (pos.at < c->len) {
+        memmove(&c->elements[pos.at + 1], &c->elements[pos.at],
+                (c->len - pos.at) * sizeof(void *));
+    }
     c->elements[pos.at] = element;
     c->len++;
     o->count++;
@@ -247,12 +264,12 @@ void ordered_remove(struct ordered *o, struct ordered_pos pos)
     assert(pos.at < c->len);
     c->len--;
     o->count--;
-    memmove(&c->elements[pos.at], &c->elements[pos.at + 1],
-            (c->len - pos.at) * sizeof(void *));
     if (c->len == 0) {
         chunk_remove(o, pos.chunk);
         return;
     }
+    memmove(&c->elements[pos.at], &c->elements[pos.at + 1],
+            (c->len - pos.at) * sizeof(void *));
     join(o, pos.chunk);
     if (pos.chunk > 0) {
         join(o, pos.chunk - 1);
@@ -261,7 +278,8 @@ void ordered_remove(struct ordered *o, struct ordered_pos pos)
 
 void ordered_close(struct ordered *o)
 {
-    for (size_t i = 0; i < o->chunk_count; i++) {
+    bool has_spare = o->chunks != NULL && o->chunk_count == 0;
+    for (size_t i = 0; i < o->chunk_count + has_spare; i++) {
         mem_free(o->chunks[i]);
     }
     mem_free(o->chunks);
