@@ -22,25 +22,26 @@ struct message *message_create(const struct message_parts *parts)
     assert(parts->step_tag.len <= STEP_TAG_MAX);
     size_t tag_size = parts->step_tag.len > 0 ? 1 + parts->step_tag.len : 0;
     struct message *m = mem_alloc(message_parts_size(parts) + tag_size);
-    atomic_init(&m->refs, 1);
-    m->payload_len = (uint32_t)parts->payload.len;
-    m->properties_len = (uint32_t)parts->properties.len;
-    m->topic_len = (uint16_t)parts->topic.len;
-    m->qos = parts->qos;
-    m->retain = parts->retain;
-    m->has_publisher = parts->publisher.len > 0;
-    m->has_step_tag = tag_size > 0;
-    m->origin = parts->origin;
-    m->published_ms = parts->published_ms;
-    m->expires_ms = parts->expires_ms;
+    /* Setting one bit field would first wait for the cold memory. */
+    *m = (struct message){.refs = 1,
+                          .payload_len = (uint32_t)parts->payload.len,
+                          .properties_len = (uint32_t)parts->properties.len,
+                          .topic_len = (uint16_t)parts->topic.len,
+                          .qos = parts->qos,
+                          .retain = parts->retain,
+                          .has_publisher = parts->publisher.len > 0,
+                          .has_step_tag = tag_size > 0,
+                          .origin = parts->origin,
+                          .published_ms = parts->published_ms,
+                          .expires_ms = parts->expires_ms};
     uint8_t *w = bytes_put(m->wire, parts->topic);
     w = bytes_put(w, parts->properties);
     w = bytes_put(w, parts->payload);
-    if (m->has_publisher) {
+    if (parts->publisher.len > 0) {
         w = bytes_put_u16(w, (uint16_t)parts->publisher.len);
         w = bytes_put(w, parts->publisher);
     }
-    if (m->has_step_tag) {
+    if (tag_size > 0) {
         *w = (uint8_t)parts->step_tag.len;
         bytes_put(w + 1, parts->step_tag);
     }
@@ -78,8 +79,11 @@ void message_unref(struct message *m)
     if (m == NULL) {
         return;
     }
-    uint32_t before =
-        atomic_fetch_sub_explicit(&m->refs, 1, memory_order_acq_rel);
+    /* No other thread can reach the message through its last reference. */
+    uint32_t before = atomic_load_explicit(&m->refs, memory_order_acquire);
+    if (before != 1) {
+        before = atomic_fetch_sub_explicit(&m->refs, 1, memory_order_acq_rel);
+    }
     assert(before > 0);
     if (before == 1) {
         mem_free(m);

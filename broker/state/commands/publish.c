@@ -118,37 +118,35 @@ static bool is_retained_progress(const struct command_publish *p)
            !command_step_has_key(&p->step);
 }
 
-static struct route_context context_of(struct machine *m,
-                                       const struct command_publish *p,
-                                       const struct step_plan *plan)
+/* In place, because copying fields that were just set stalls the CPU. */
+static void context_init(struct route_context *context, struct machine *m,
+                         const struct command_publish *p,
+                         const struct step_plan *plan)
 {
-    bool is_step = command_step_is_set(&p->step);
-    struct route_context context = {.publisher = p->client_id,
-                                    .step = is_step && !is_retained_progress(p),
-                                    .completes_job =
-                                        command_step_completes_job(&p->step)};
+    *context = (struct route_context){.publisher = p->client_id};
+    context->step = command_step_is_set(&p->step) && !is_retained_progress(p);
+    context->completes_job = command_step_completes_job(&p->step);
     if (p->message.retain || p->delayed) {
-        context.login = machine_publisher_of(m, p);
+        context->login = machine_publisher_of(m, p);
     } else if (p->step.has_owner) {
-        context.login = holder_login(p->step.api, p->step.owner);
+        context->login = holder_login(p->step.api, p->step.owner);
     }
-    context.set = plan->set;
-    context.conditional = command_step_is_outcome(&p->step);
-    context.is_request = has_deadline(m, p);
-    context.is_job = p->is_job || p->delayed_id.len > 0;
-    context.keep_unmatched = is_kept_if_unmatched(m, p);
-    context.settles =
+    context->set = plan->set;
+    context->conditional = command_step_is_outcome(&p->step);
+    context->is_request = has_deadline(m, p);
+    context->is_job = p->is_job || p->delayed_id.len > 0;
+    context->keep_unmatched = is_kept_if_unmatched(m, p);
+    context->settles =
         p->step.cancel.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL;
-    context.needs_group =
+    context->needs_group =
         p->step.needs_group && machine_level(m) >= JOB_REQUEST_LEVEL;
-    context.needs_no_queue =
+    context->needs_no_queue =
         p->step.subscribed && !command_step_is_outcome(&p->step);
     if (p->delayed) { /* it is due already */
-        context.due_ms = p->delay_absolute ? p->delay : machine_date(m);
-        context.adds_publisher = true;
-        context.username = p->username;
+        context->due_ms = p->delay_absolute ? p->delay : machine_date(m);
+        context->adds_publisher = true;
+        context->username = p->username;
     }
-    return context;
 }
 
 /* `whole`: at a limit it goes to nobody. */
@@ -180,7 +178,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     }
     struct message *msg = message_create(&parts);
     bool is_step = command_step_is_set(&p->step);
-    struct route_context context = context_of(m, p, plan);
+    struct route_context context;
+    context_init(&context, m, p, plan);
     struct route_result r =
         incoming_applies(m, p)
             ? incoming_route(m, msg, result->id, context, p->wanted)

@@ -1,6 +1,6 @@
 #include "broker/state/model/admission.h"
 
-#include "broker/mqtt/bridge_names.h"
+#include "base/inlined.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
@@ -93,12 +93,11 @@ static struct quota_backlog quota_of_group(const struct machine *m,
 /* One slow client must not stop a topic. An operator has declared a bridge. */
 static bool session_may_refuse(const struct machine *m, const struct session *s)
 {
-    return !has_shares(m) ||
-           bytes_equal_str(session_text(s, SESSION_USERNAME), BRIDGE_USERNAME);
+    return !has_shares(m) || bridge_has_session(s);
 }
 
-static struct queue_view view_session(const struct machine *m,
-                                      const struct session *s)
+INLINED struct queue_view view_session(const struct machine *m,
+                                       const struct session *s)
 {
     bool online = session_online(m, s) && !bridge_is_cut_off(m, s);
     const struct lane *lane = s->durable->queue.lane;
@@ -158,8 +157,8 @@ static bool is_full_of_letters(const struct machine *m, const struct group *g,
 }
 
 /* It assumes that a message has a hot key, if the group has one. */
-static struct queue_view view_group(const struct machine *m,
-                                    const struct group *g)
+INLINED struct queue_view view_group(const struct machine *m,
+                                     const struct group *g)
 {
     const struct share_policy *p = &g->policy;
     const struct lane_sums sides = lane_sides_sums(g->sides);
@@ -258,9 +257,9 @@ static unsigned mark_of_unused(const struct queue_view *q)
                                                            : MARK_SHORT;
 }
 
-static enum backlog_route route(const struct machine *m,
-                                const struct queue_view *q, size_t size,
-                                bool accepted)
+INLINED enum backlog_route route(const struct machine *m,
+                                 const struct queue_view *q, size_t size,
+                                 bool accepted)
 {
     if (machine_level(m) < LANES_LEVEL) {
         return BACKLOG_TO_HEAD;

@@ -52,6 +52,8 @@ bool bridge_find(const struct machine *m, struct bytes local_id,
 typedef void bridge_visit_fn(void *ctx, const struct bridge_record *record);
 void bridge_each(const struct machine *m, bridge_visit_fn *fn, void *ctx);
 
+/* Is it the session of a bridge? */
+bool bridge_has_session(const struct session *s);
 /* Is it the session of a bridge that forwards nothing now? At a bound, it then
  * counts as offline. */
 bool bridge_is_cut_off(const struct machine *m, const struct session *s);

@@ -32,6 +32,8 @@
 
 #include <stdio.h>
 
+#define PREFETCH_JOBS 32U
+
 static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
                       bool again)
 {
@@ -630,6 +632,24 @@ static void finish_one(struct machine *m, const struct machine_finished *f)
     }
 }
 
+/* Other work has evicted a job from the CPU's caches by the time it ends. In a
+ * tight loop, the misses of several jobs overlap. */
+static void prefetch_finished(const struct machine *m, size_t from)
+{
+    for (size_t i = from; i < m->finished_count && i < from + PREFETCH_JOBS;
+         i++) {
+        const struct group_entry *e =
+            groups_entry(m->groups, m->finished[i].entry);
+        if (e != NULL) {
+            __builtin_prefetch(&e->strikes, 1);
+            __builtin_prefetch(e->link.next);
+            __builtin_prefetch(e->row.link.next, 1);
+            __builtin_prefetch(e->body->row.link.prev, 1);
+            __builtin_prefetch(e->body->message, 1);
+        }
+    }
+}
+
 /* Each list may grow meanwhile: what is assigned next may have expired, and a
  * dead letter or an answer may be for a group. */
 void machine_groups_finish(struct machine *m)
@@ -639,6 +659,9 @@ void machine_groups_finish(struct machine *m)
     size_t ends = 0;
     for (;;) {
         if (finished < m->finished_count) {
+            if (finished % PREFETCH_JOBS == 0) {
+                prefetch_finished(m, finished);
+            }
             const struct machine_finished f = m->finished[finished++];
             finish_one(m, &f);
         } else if (letters < m->letter_count) {

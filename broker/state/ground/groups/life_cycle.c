@@ -29,11 +29,11 @@ static const unsigned legal_moves[JOB_STATE_ENDED] = {
 
 struct group_entry *job_create(struct group *g, uint64_t id, struct body *body)
 {
-    struct group_entry *e = mem_zalloc(1, sizeof *e);
-    e->state = GROUP_ENTRY_NEW;
-    e->group = g;
-    e->body = body_ref_queued(g->groups->bodies, body);
-    e->qos = body->message->qos & 3U;
+    struct group_entry *e = mem_alloc(sizeof *e);
+    *e = (struct group_entry){.group = g,
+                              .body = body_ref_queued(g->groups->bodies, body),
+                              .qos = body->message->qos & 3U,
+                              .state = GROUP_ENTRY_NEW};
     list_init(&e->link);
     g->entry_count++;
     id_index_add(&g->groups->entries, id, e);
@@ -51,8 +51,10 @@ static void destroy(struct group_entry *e)
     (void)id_index_remove(&gs->entries, e->row.key);
     rows_remove(gs->rows, &e->row);
     body_unref_queued(gs->bodies, e->body);
-    mem_free(e->seen);
-    mem_free(e->refused);
+    if (e->seen != NULL || e->refused != NULL) {
+        mem_free(e->seen);
+        mem_free(e->refused);
+    }
     groups_set_error(gs, e, (struct bytes){0});
     mem_free(e);
 }

@@ -122,14 +122,17 @@ void bridge_each(const struct machine *m, bridge_visit_fn *fn, void *ctx)
                           &(struct visit){fn, ctx});
 }
 
+/* This runs for every delivery, so the cheapest test comes first. */
+bool bridge_has_session(const struct session *s)
+{
+    return s->text_len[SESSION_USERNAME] == sizeof BRIDGE_USERNAME - 1 &&
+           bytes_equal_str(session_text(s, SESSION_USERNAME), BRIDGE_USERNAME);
+}
+
 bool bridge_is_cut_off(const struct machine *m, const struct session *s)
 {
     struct bridge_record record;
-    /* This runs for every delivery, so the cheapest test comes first. */
-    return s->text_len[SESSION_USERNAME] == sizeof BRIDGE_USERNAME - 1 &&
-           bytes_equal_str(session_text(s, SESSION_USERNAME),
-                           BRIDGE_USERNAME) &&
-           machine_level(m) >= BRIDGE_LEVEL &&
+    return bridge_has_session(s) && machine_level(m) >= BRIDGE_LEVEL &&
            bridge_find(m, session_text(s, SESSION_CLIENT_ID), &record) &&
            (record.absent || record.refused);
 }
