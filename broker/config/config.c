@@ -73,7 +73,7 @@ void config_init(struct config *c)
         .limits = {.log_connections = true,
                    .packet_size_max = CONFIG_PACKET_SIZE_MAX,
                    .connect_size_max = 256u << 10,
-                   .receive_max = 1024,
+                   .receive_max = 100,
                    .receive_max_qos2_only = true,
                    .inflight_max = 20,
                    .inflight_adaptive = true,

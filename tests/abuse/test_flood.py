@@ -70,7 +70,7 @@ class Resources(Base):
     def test_qos2_that_is_never_released(self):
         c = self.client("never", version=5)
         with self.assertRaises(AssertionError):
-            for i in range(1, 1100):
+            for i in range(1, 200):
                 c.publish("never", "x", 2, wait=False, id=i)
                 p = c.receive()
                 assert p.kind == mqtt.PUBREC

@@ -47,7 +47,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--option", action="append", default=[], metavar="LINE",
-                        help="for the nodes, such as 'receive_maximum 100'")
+                        help="for the nodes, such as 'receive_maximum 1000'")
     options = parser.parse_args()
     print(page.line(["Library", "Figure", "Avocet", "BullMQ", "Ratio"]))
     for language in [options.language] if options.language else race.DRIVERS:

@@ -21,7 +21,7 @@ from harness import wait_until
 DAY_S = 86400
 PAYLOAD = b"x" * 100
 CONNECTIONS = 16
-WINDOW = 100  # messages in flight
+RECEIVE_MAXIMUM = 100  # the broker's default
 CANCELLED_SHARE = 0.01
 PUNCTUAL_PER_S = 1000
 PUNCTUAL_S = 12  # which includes a checkpoint
@@ -39,7 +39,7 @@ def publish_all(node, messages):
             assert reason < 0x80, f"a message was refused with {reason:#x}, after {sent:,}"
         packets = [mqtt.packet(mqtt.PUBLISH, 1 << 1,
                                mqtt.text(topic) + struct.pack(">HB", packet_id, 0) + payload)
-                   for packet_id, (topic, payload) in zip(range(1, WINDOW + 1), messages)]
+                   for packet_id, (topic, payload) in zip(range(1, RECEIVE_MAXIMUM + 1), messages)]
         shop.send(b"".join(packets))
         in_flight.append(len(packets))
         sent += len(packets)

@@ -16,7 +16,7 @@ from world import DISK_BYTES
 ERRORS = (OSError, mqtt.Closed, AssertionError)  # mqtt.Client asserts the packet that it expects
 PATIENCE_S = 60  # without any progress; the checker applies the real limits
 AT_ONCE = 200  # connections
-WINDOW = 100  # messages in flight
+WINDOW = 100  # messages; the default receive_maximum
 SAMPLES = 5  # sessions of a fleet that are read in the end
 DAY_S = 86400
 LARGE_BYTES = 15_990_000

@@ -101,7 +101,6 @@ class Calls:
 
     def test_calls_whose_answers_are_lost_take_effect_once(self):
         """There are more of them than the node's Receive Maximum."""
-        self.set_receive_maximum(100)
         self.group(declared=True)
         client = self.connect(proxy := self.proxy())
         proxy.muted = True

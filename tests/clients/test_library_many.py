@@ -28,7 +28,6 @@ class Many:
 
     @tier.deep_only
     def test_items_are_read_as_there_is_room_and_outlast_a_reconnect(self):
-        self.set_receive_maximum(100)
         self.group(declared=True)
         client = self.connect(proxy := self.proxy())
         proxy.muted = True
@@ -47,7 +46,6 @@ class Many:
 
     @tier.deep_only
     def test_an_outage_takes_one_time_out_and_not_one_for_each_window(self):
-        self.set_receive_maximum(100)
         self.group(declared=True)
         client, proxy = self.connect(), self.proxy()  # a JVM needs longer for its first connection
         client.call("close")

@@ -114,8 +114,8 @@ class Bursts(Base):
 
     def test_a_publisher_beyond_receive_maximum_stays_connected(self):
         subscriber = self.subscriber("loop", node=1)
-        publish_all(self.client(version=5), (("loop", n) for n in numbers(5000)))
-        self.assertEqual(payloads(receive(subscriber, 5000)), numbers(5000))
+        publish_all(self.client(version=5), (("loop", n) for n in numbers(500)))
+        self.assertEqual(payloads(receive(subscriber, 500)), numbers(500))
 
     def test_subscribe_follows_the_same_clients_retained_publish(self):
         for i, qos in enumerate((0, 1) * 10):

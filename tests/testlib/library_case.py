@@ -12,7 +12,6 @@ import unittest
 import urllib.parse
 
 import harness
-from ctl import ctl
 from testlib import libraries
 
 PATIENCE_S = 60
@@ -160,11 +159,6 @@ class LibraryCase(unittest.TestCase):
         driver = self.driver()
         driver.call("connect", libraries.urls(*nodes or [self.node]), **options)
         return driver
-
-    def set_receive_maximum(self, count):
-        """For later connections. The default is above the libraries' own first windows."""
-        ctl(self.node, "config", "set", f"receive_maximum={count}")
-        self.addCleanup(ctl, self.node, "config", "reset", "receive_maximum")
 
     def proxy(self, node=None, **link):
         proxy = Proxy(node or self.node, **link)

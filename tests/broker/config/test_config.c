@@ -30,7 +30,7 @@ Test(config, limits_have_their_documented_defaults)
     const struct session_limits *l = &config.limits;
     cr_assert_eq(l->packet_size_max, 16000000);
     cr_assert_eq(l->message_size_max, 0);
-    cr_assert_eq(l->receive_max, 1024);
+    cr_assert_eq(l->receive_max, 100);
     cr_assert_not(l->receive_max_lenient);
     cr_assert(l->receive_max_qos2_only);
     cr_assert(l->inflight_adaptive);

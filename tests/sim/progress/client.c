@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define CONNECTING_MAX  200u
-#define RECEIVE_MAXIMUM 100u /* within the broker's */
+#define RECEIVE_MAXIMUM 100u /* the broker's default */
 #define RETRY_US        (250 * SIM_MILLISECOND)
 /* Reserved for the broker's packets, or it would count as the node's memory. */
 #define SOCKET_BYTES 256u

@@ -15,7 +15,7 @@ from testlib.loads import generator as g
 
 PATIENCE_S = 5  # without progress, while the cluster commits
 LIMIT_S = 120
-RECEIVE_MAXIMUM = 100  # that of 0.9.0; it is enforced only at QoS 2
+RECEIVE_MAXIMUM = 100  # the broker's; it is enforced only at QoS 2
 ALIASES = 10
 LINGER_COMMITS = 3  # for packets that must not come
 IDLE_CLOCK_S = 0.03  # the pause between the clock's commits, where they are not counted
