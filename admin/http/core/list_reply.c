@@ -1,7 +1,6 @@
 #include "admin/http/core/list_reply.h"
 
 #include "admin/http/core/context.h"
-#include "admin/http/core/json_text.h"
 #include "admin/http/walk/slice.h"
 #include "base/mem.h"
 
@@ -92,7 +91,7 @@ static void write_slice(struct request *q, struct list_writer *w)
         if (q->dialect != NULL) {
             row = q->dialect->row(q, row);
         }
-        json_text_add(w->out, row);
+        request_add_json(w->out, row);
         json_decref(row);
     }
 }
@@ -106,7 +105,7 @@ static void finish(struct request *q, struct list_writer *w)
     }
     struct evbuffer *frame = evbuffer_new();
     struct evbuffer *body = evbuffer_new();
-    json_text_add(frame, w->frame);
+    request_add_json(frame, w->frame);
     ev_ssize_t start = evbuffer_search(frame, "[]", 2, NULL).pos;
     assert(start >= 0);
     (void)evbuffer_remove_buffer(frame, body, (size_t)start + 1);

@@ -2,7 +2,6 @@
 
 #include "admin/http/core/connections.h"
 #include "admin/http/core/context.h"
-#include "admin/http/core/json_text.h"
 #include "admin/http/core/refusal.h"
 #include "base/clock.h"
 #include "base/counter.h"
@@ -10,6 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "plugins/sinks/common/decimals.h"
 
 #include <assert.h>
 #include <event2/buffer.h>
@@ -302,6 +302,42 @@ static void send_http(struct request *q, int status, const char *type,
     connections_end_request(q->http->connections, connection);
 }
 
+struct json_output {
+    struct evbuffer *to;
+    size_t len;
+    char pending[2048];
+};
+
+static int add_text(const char *p, size_t len, void *ctx)
+{
+    struct json_output *o = ctx;
+    if (len <= sizeof o->pending - o->len) {
+        memcpy(o->pending + o->len, p, len);
+        o->len += len;
+        return 0;
+    }
+    int rc = evbuffer_add(o->to, o->pending, o->len);
+    o->len = 0;
+    return rc != 0 ? rc : evbuffer_add(o->to, p, len);
+}
+
+/* Jansson writes token by token, which is slow with an evbuffer. */
+void request_add_json(struct evbuffer *out, const json_t *value)
+{
+    if (decimals_occur_in(value)) {
+        char *text = decimals_dump(value, JSON_COMPACT | JSON_ENCODE_ANY);
+        (void)evbuffer_add(out, text, bytes_str(text).len);
+        mem_free(text);
+        return;
+    }
+    struct json_output o;
+    o.to = out;
+    o.len = 0;
+    (void)json_dump_callback(value, add_text, &o,
+                             JSON_COMPACT | JSON_ENCODE_ANY);
+    (void)evbuffer_add(out, o.pending, o.len);
+}
+
 void request_reply(struct request *q, int status, json_t *body)
 {
     assert(!q->answered);
@@ -325,7 +361,7 @@ void request_reply(struct request *q, int status, json_t *body)
     }
     struct evbuffer *out = evbuffer_new();
     if (body != NULL) {
-        json_text_add(out, body);
+        request_add_json(out, body);
         json_decref(body);
     }
     send_http(q, status, body != NULL ? "application/json" : NULL, out);

@@ -159,10 +159,11 @@ uint64_t request_time(const struct request *q, const char *name,
 
 /* ---- the answer: one of these, once. They take the json. */
 void request_reply(struct request *q, int status, json_t *body);
-/* To an HTTP client, with JSON that json_text_add() has rendered in the
+/* To an HTTP client, with JSON that request_add_json() has rendered in the
  * request's dialect. Takes the content of `body`. See also list_reply.h. */
 void request_reply_rendered(struct request *q, int status,
                             struct evbuffer *body);
+void request_add_json(struct evbuffer *out, const json_t *value);
 void request_text(struct request *q, int status, const char *type,
                   struct bytes text);
 void request_no_content(struct request *q); /* 204 */
