@@ -112,8 +112,11 @@ struct replica {
     struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
     uint32_t claim_count;
     struct shortage_ledger shortage;
-    struct u64map postponed; /* ids of time-outs, and hashes of whole logins */
-    uint64_t postponed_ms;   /* boot time at which that set was begun */
+    struct {                     /* see pressure.c */
+        struct u64map postponed; /* ids of time-outs */
+        struct u64map owners;    /* whose payments may wait unread */
+        uint64_t next_ms;        /* boot time at which both sets begin anew */
+    } grace;
     struct {                   /* see tenants.h */
         struct quota_node node;
         bool measured; /* in this turn */

@@ -12,9 +12,11 @@
 #include "broker/state/backlog/space_forecast.h"
 #include "broker/state/commands/payment_grace.h"
 #include "broker/state/model/clock.h"
+#include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/repeats.h"
+#include "broker/state/timeouts/timeout_names.h"
 
-/* A node postpones each time-out at most once in this time. Refusals are
+/* A node postpones each time-out about once in this time. Refusals are
  * answered at once, so nothing else would pace those commands. */
 #define POSTPONE_INTERVAL_MS 1000U
 /* For payments that may wait behind an unread packet: how far ahead time-outs
@@ -55,21 +57,14 @@ static bool disks_refuse_payments(const struct replica *r)
            (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT));
 }
 
-static bool is_first_in_interval(struct replica *r, uint64_t key)
-{
-    if (r->postponed.count == 0) {
-        r->postponed_ms = clock_boot_ms();
-    }
-    return u64map_put(&r->postponed, key, r) == NULL;
-}
-
 /* Full disks have no room for the command, and hold all named time-outs. */
-static void postpone(struct replica *r, const struct timeout_name *name)
+static void postpone(struct replica *r, const struct delayed_view *timeout)
 {
     struct command move;
-    if (!machine_clock(r->machine)->frozen && !disks_refuse_payments(r) &&
-        payment_grace_plan(r->machine, name, replica_now_ms(r), &move) &&
-        is_first_in_interval(r, move.move.id)) {
+    if (replica_has_quorum(r) && !machine_clock(r->machine)->frozen &&
+        !disks_refuse_payments(r) &&
+        payment_grace_plan(r->machine, timeout, replica_now_ms(r), &move) &&
+        u64map_put(&r->grace.postponed, timeout->id, r) == NULL) {
         struct buf out = {0};
         command_encode(&out, &move);
         replica_submit(r, buf_bytes(&out), NULL, NULL);
@@ -77,31 +72,24 @@ static void postpone(struct replica *r, const struct timeout_name *name)
     }
 }
 
+static void postpone_named(struct replica *r, const struct timeout_name *name)
+{
+    struct delayed_view v;
+    if (name->name.len > 0 && timeout_name_find(r->machine, name, &v)) {
+        postpone(r, &v);
+    }
+}
+
 void replica_postpone_timeout(struct replica *r,
                               const struct command_publish *refused)
 {
     const struct timeout_name name = timeout_name_of_step(refused);
-    postpone(r, &name);
+    postpone_named(r, &name);
 }
 
-/* Postpones each time-out that is about to fire, if `payer` could cancel it. */
-static void postpone_upcoming(struct replica *r, struct timeout_name payer)
+static uint64_t owner_key(struct delayed_owner owner)
 {
-    const struct delayed *delayed = machine_delayed(r->machine);
-    uint64_t until_ms = replica_now_ms(r) + HIDDEN_AHEAD_MS;
-    struct buf name = {0}; /* the next lookup may end the view */
-    struct pair at = delayed_upcoming(delayed, (struct pair){0});
-    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && at.high <= until_ms; n++) {
-        struct delayed_view v;
-        if (delayed_get(delayed, at.low, &v)) {
-            buf_clear(&name);
-            buf_add(&name, v.name.p, v.name.len);
-            payer.name = delayed_short_name(buf_bytes(&name));
-            postpone(r, &payer);
-        }
-        at = delayed_upcoming(delayed, at);
-    }
-    buf_close(&name);
+    return hash_stable(owner.api, owner.name.p, owner.name.len);
 }
 
 void replica_take_unread(struct replica *r, struct exchange_unread *x)
@@ -110,23 +98,51 @@ void replica_take_unread(struct replica *r, struct exchange_unread *x)
     struct timeout_name name = {.has_mount = true};
     name.owner.name = reader_blob(&in);
     name.mount = reader_blob(&in);
-    uint64_t login =
-        hash_stable(0, x->texts.data, x->texts.len - reader_left(&in));
     name.name = reader_blob(&in);
-    postpone(r, &name);
-    if (x->hides_payments && is_first_in_interval(r, login)) {
-        postpone_upcoming(r, name);
+    postpone_named(r, &name);
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count =
+        x->hides_payments ? tenant_peers(r->machine, name.owner, peers) : 0;
+    for (size_t i = 0; i < count; i++) {
+        (void)u64map_put(&r->grace.owners, owner_key(peers[i]), r);
     }
     exchange_free(&x->item);
 }
 
+/* One pass serves all owners, however many of their clients wait. */
+static void postpone_upcoming(struct replica *r)
+{
+    const struct delayed *delayed = machine_delayed(r->machine);
+    uint64_t until_ms = replica_now_ms(r) + HIDDEN_AHEAD_MS;
+    struct pair at = delayed_upcoming(delayed, (struct pair){0});
+    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && at.high <= until_ms; n++) {
+        struct delayed_view v;
+        if (delayed_get(delayed, at.low, &v) && v.name.len > 0 &&
+            u64map_get(&r->grace.owners, owner_key(delayed_owner_of(&v))) !=
+                NULL) {
+            postpone(r, &v);
+        }
+        at = delayed_upcoming(delayed, at);
+    }
+}
+
+static void grace_step(struct replica *r)
+{
+    if (r->grace.postponed.count + r->grace.owners.count == 0 ||
+        clock_boot_ms() < r->grace.next_ms) {
+        return;
+    }
+    r->grace.next_ms = clock_boot_ms() + POSTPONE_INTERVAL_MS;
+    u64map_close(&r->grace.postponed);
+    if (r->grace.owners.count > 0) {
+        postpone_upcoming(r);
+    }
+    u64map_close(&r->grace.owners);
+}
+
 void replica_shortage_step(struct replica *r)
 {
-    if (r->postponed.count > 0 &&
-        clock_boot_ms() >= r->postponed_ms + POSTPONE_INTERVAL_MS) {
-        u64map_close(&r->postponed);
-        r->postponed = (struct u64map){0};
-    }
+    grace_step(r);
     if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
         r->shortage = (struct shortage_ledger){0};
         return;

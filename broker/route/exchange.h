@@ -132,7 +132,7 @@ struct exchange_command {
     struct buf command;
 };
 
-/* A client that pays has a packet for which the node lacks memory. */
+/* A client that could pay has a packet for which the node lacks memory. */
 struct exchange_unread {
     struct inbox_item item;
     bool hides_payments; /* any time-out of its login may be paid behind it */

@@ -234,17 +234,16 @@ class HiddenPaymentTest(UnreadCase):
     options = ("tenant_share 100", "shared_group $queue/paid declared=true")
 
     def test_payments_may_wait_behind_another_packet(self):
-        shop, camera = self.connect(username="shop"), self.connect(username="camera")
-        for client in shop, camera:
+        """Also the first payment of a connection, as after a reconnect."""
+        shop, other = self.connect(username="shop"), self.connect(username="other")
+        for client in shop, other:
             step(client, "$delayed/1h;id=order/close")
-        step(shop, "$delayed/1h;id=first/close")
-        self.assertEqual(self.pay(shop, "first"), 0)
         shortages.exhaust_memory([self.node])
-        for client, login in (shop, "shop"), (camera, "camera"):
+        for login in "shop", "other":
             self.make_due("order", login)
-            self.begin_large(client, "pictures")
+        self.begin_large(shop, "pictures")
         self.assertEqual(self.outcome("order", "shop"), "postponed")
-        self.assertEqual(self.outcome("order", "camera"), "fired", "it has never paid")
+        self.assertEqual(self.outcome("order", "other"), "fired")
 
 
 if __name__ == "__main__":

@@ -114,6 +114,5 @@ void step_request_describe(const struct publishing *w,
     c->publish.message.properties = buf_bytes(list);
     step_describe(c, &w->step,
                   (struct delayed_owner){.name = session_username(w->session)});
-    w->publisher->has_paid |= w->step.cancel.len > 0;
     c->publish.step.subscribed = has_subscriber(w->session->host, match);
 }

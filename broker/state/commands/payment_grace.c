@@ -30,20 +30,16 @@ void payment_grace_grant(struct machine *m, uint64_t id)
     }
 }
 
-bool payment_grace_plan(const struct machine *m,
-                        const struct timeout_name *name, uint64_t now_ms,
-                        struct command *out)
+bool payment_grace_plan(const struct machine *m, const struct delayed_view *v,
+                        uint64_t now_ms, struct command *out)
 {
-    if (name->name.len == 0 || machine_level(m) < DISK_SHARES_LEVEL) {
-        return false;
-    }
-    struct delayed_view v;
-    if (!timeout_name_find(m, name, &v) || !is_due_too_soon(m, &v, now_ms) ||
-        job_sets_get(&m->sets, v.id) != NULL) {
+    if (machine_level(m) < DISK_SHARES_LEVEL ||
+        !is_due_too_soon(m, v, now_ms) ||
+        job_sets_get(&m->sets, v->id) != NULL) {
         return false;
     }
     *out = (struct command){.type = COMMAND_MOVE,
-                            .move = {.id = v.id, .due_ms = MOVE_FOR_PAYMENT}};
+                            .move = {.id = v->id, .due_ms = MOVE_FOR_PAYMENT}};
     return true;
 }
 

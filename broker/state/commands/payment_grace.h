@@ -7,18 +7,19 @@
 #define BROKER_STATE_COMMANDS_PAYMENT_GRACE_H
 
 #include "broker/state/ground/command.h"
-#include "broker/state/timeouts/timeout_names.h"
+#include "broker/state/ground/delayed.h"
 
 #define PAYMENT_GRACE_MS 60000U
+
+struct machine;
 
 /* For apply: this delayed message fires PAYMENT_GRACE_MS from now, or later. */
 void payment_grace_grant(struct machine *m, uint64_t id);
 
-/* For a payment that a node does not propose. If the time-out of this name is
- * due too soon, returns true, and the MOVE to propose. */
-bool payment_grace_plan(const struct machine *m,
-                        const struct timeout_name *name, uint64_t now_ms,
-                        struct command *out);
+/* For a payment that a node does not propose. If its time-out is due too soon,
+ * returns true, and the MOVE to propose. */
+bool payment_grace_plan(const struct machine *m, const struct delayed_view *v,
+                        uint64_t now_ms, struct command *out);
 /* Is it such a MOVE, rather than an operator's? */
 bool payment_grace_is_requested(const struct machine *m,
                                 const struct command_move *c);

@@ -2,6 +2,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/commands/payment_grace.h"
+#include "broker/state/timeouts/timeout_names.h"
 #include "tests/broker/state/levels/both_sides.h"
 
 #define RUNAWAY "shared_group/other/runaway"
@@ -241,9 +242,11 @@ Test(disk_shares, a_payment_that_a_node_refuses_holds_its_timeout_too)
     struct command move;
     struct timeout_name name = timeout_name_of_step(&payment.publish);
     name.owner.name = bytes_str("stranger");
-    cr_assert_not(payment_grace_plan(f->m[0], &name, 0, &move));
+    struct delayed_view v;
+    cr_assert_not(timeout_name_find(f->m[0], &name, &v));
     name.owner.name = bytes_str("user");
-    cr_assert(payment_grace_plan(f->m[0], &name, f->at.stamp_ms, &move));
+    cr_assert(timeout_name_find(f->m[0], &name, &v));
+    cr_assert(payment_grace_plan(f->m[0], &v, f->at.stamp_ms, &move));
     cr_assert_not(fixture_apply(f, 1, &move).ignored);
     pass_seconds(59);
     cr_assert(is_pending(order));
