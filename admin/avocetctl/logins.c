@@ -3,6 +3,7 @@
 #include "admin/avocetctl/format.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/reply.h"
+#include "admin/avocetctl/walk.h"
 #include "base/mem.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 
 #define LOGINS "/authentication/password_based%3Abuilt_in_database/users"
 #define RULES  "/authorization/sources/built_in_database/rules/"
-#define KICKED_MAX "1000" /* clients in one request */
+#define KICKED_MAX 1000U /* clients in one request */
 
 /* ---- logins */
 int logins_list(const struct control *c)
@@ -46,44 +47,25 @@ int logins_add(const struct control *c)
                                    "is_superuser", superuser));
 }
 
-/* Appends one array of client ids for each page. */
-static int list_connected(const struct control *c, json_t *pages)
-{
-    char *list = control_path("/clients?username=", c->words[0],
-                              "&conn_state=connected&limit=" KICKED_MAX);
-    int rc = DONE;
-    for (bool more = true; more;) {
-        struct api_reply r;
-        char *path = mem_printf("%s&page=%zu", list, json_array_size(pages) + 1);
-        rc = control_call(c, "GET", path, NULL, &r);
-        const json_t *rows = json_object_get(r.body, "data");
-        json_t *ids = json_array();
-        for (size_t i = 0; i < json_array_size(rows); i++) {
-            json_array_append(
-                ids, json_object_get(json_array_get(rows, i), "clientid"));
-        }
-        json_array_append_new(pages, ids);
-        more = rc == DONE && json_is_true(json_object_get(
-                                 json_object_get(r.body, "meta"), "hasnext"));
-        api_reply_close(&r);
-        mem_free(path);
-    }
-    mem_free(list);
-    return rc;
-}
-
 /* It lists all first, because each disconnect would shift the later pages. */
 static int disconnect_clients(const struct control *c)
 {
-    json_t *pages = json_array();
-    int rc = list_connected(c, pages);
-    for (size_t i = 0; rc == DONE && i < json_array_size(pages); i++) {
+    json_t *clients = json_object();
+    char *query =
+        control_path("&username=", c->words[0], "&conn_state=connected");
+    int rc = walk_list(c, "/clients", query, "clientid", clients);
+    mem_free(query);
+    for (void *it = json_object_iter(clients); rc == DONE && it != NULL;) {
+        json_t *ids = json_array();
+        for (; it != NULL && json_array_size(ids) < KICKED_MAX;
+             it = json_object_iter_next(clients, it)) {
+            json_array_append_new(ids, json_string(json_object_iter_key(it)));
+        }
         struct api_reply r;
-        rc = control_call(c, "POST", "/clients/kickout/bulk",
-                          json_incref(json_array_get(pages, i)), &r);
+        rc = control_call(c, "POST", "/clients/kickout/bulk", ids, &r);
         api_reply_close(&r);
     }
-    json_decref(pages);
+    json_decref(clients);
     if (rc != DONE) {
         (void)control_error("the password is changed, but clients may still be "
                             "connected; repeat the command");

@@ -1,7 +1,9 @@
 """avocetctl definitions, and the policies and sinks of the configuration file."""
+import concurrent.futures
 import json
 import pathlib
 import signal
+import threading
 import unittest
 
 import system_modules  # noqa: F401
@@ -82,6 +84,25 @@ class DefinitionsTest(unittest.TestCase):
         file = {"policies": {}}
         self.assertEqual(len(commits("apply", "--prune")[0]), 300)
         self.assertEqual(export(self.node)["policies"], {})
+
+    def test_an_export_omits_nothing_while_other_queues_come_and_go(self):
+        policies = {f"$queue/q{n:04}": {"grace_s": 60} for n in range(1100)}
+        self.run_file({"policies": policies}, "apply")
+        stop = threading.Event()
+
+        def churn(name):
+            while not stop.is_set():
+                self.node.api(f"/api/v5/shared_groups/%24queue%2F{name}", "PUT", {})
+                self.node.api(f"/api/v5/shared_groups/%24queue%2F{name}", "DELETE")
+
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            running = [pool.submit(churn, name) for name in "ab"]
+            try:
+                for _ in range(15):
+                    self.assertEqual(policies.keys() - export(self.node)["policies"].keys(), set())
+            finally:
+                stop.set()
+        self.assertEqual([future.exception() for future in running], [None, None])
 
     def test_each_invalid_entry_of_a_batch_is_named(self):
         policies = {f"$queue/q/{n}": {"grace_s": "soon" if n % 40 == 0 else 1} for n in range(100)}

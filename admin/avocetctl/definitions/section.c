@@ -1,14 +1,14 @@
 #include "admin/avocetctl/definitions/section.h"
 
+#include "admin/avocetctl/walk.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/kit/rights_json.h"
 
 #include <string.h>
 
-#define DATABASE  "/authorization/sources/built_in_database"
-#define PAGE_ROWS 500U
-#define PART_MAX  1024U /* entries; so many lists of rules are one request */
+#define DATABASE "/authorization/sources/built_in_database"
+#define PART_MAX 1024U /* entries; so many lists of rules are one request */
 
 /* A list of the API. A section's sources have distinct prefixes. */
 static const struct source {
@@ -100,36 +100,40 @@ static void add_row(struct section *s, const struct source *from, json_t *row)
     mem_free(name);
 }
 
+static int read_pages(const struct control *c, struct section *s,
+                      const struct source *from)
+{
+    const char *query =
+        c->url_paths && s->id == SECTION_SINKS ? "&url_paths=true" : "";
+    json_t *rows = json_object();
+    int rc = walk_list(c, from->list, query, from->key, rows);
+    for (void *it = json_object_iter(rows); it != NULL;
+         it = json_object_iter_next(rows, it)) {
+        add_row(s, from, json_object_iter_value(it));
+    }
+    json_decref(rows);
+    return rc;
+}
+
 static int read_source(const struct control *c, struct section *s,
                        const struct source *from)
 {
-    int rc = DONE;
-    bool more = true;
-    const char *query =
-        c->url_paths && s->id == SECTION_SINKS ? "&url_paths=true" : "";
-    for (unsigned page = 1; rc == DONE && more; page++) {
-        struct api_reply r;
-        char *path = from->paged
-                         ? mem_printf("%s?page=%u&limit=%u%s", from->list, page,
-                                      PAGE_ROWS, query)
-                         : mem_strdup(from->list);
-        rc = control_call(c, "GET", path, NULL, &r);
-        json_t *rows = from->paged ? json_object_get(r.body, "data") : r.body;
-        for (size_t i = 0; i < json_array_size(rows); i++) {
-            add_row(s, from, json_array_get(rows, i));
-        }
-        /* The rules for all always exist, but an empty list defines nothing. */
-        const json_t *only = json_object_get(r.body, from->value);
-        if (from->key == NULL &&
-            (json_array_size(only) > 0 ||
-             json_equal(only, json_object_get(s->file, from->prefix)))) {
-            add_row(s, from, r.body);
-        }
-        more = json_is_true(
-            json_object_get(json_object_get(r.body, "meta"), "hasnext"));
-        api_reply_close(&r);
-        mem_free(path);
+    if (from->paged) {
+        return read_pages(c, s, from);
     }
+    struct api_reply r;
+    int rc = control_call(c, "GET", from->list, NULL, &r);
+    for (size_t i = 0; i < json_array_size(r.body); i++) {
+        add_row(s, from, json_array_get(r.body, i));
+    }
+    /* The rules for all always exist, but an empty list defines nothing. */
+    const json_t *only = json_object_get(r.body, from->value);
+    if (from->key == NULL &&
+        (json_array_size(only) > 0 ||
+         json_equal(only, json_object_get(s->file, from->prefix)))) {
+        add_row(s, from, r.body);
+    }
+    api_reply_close(&r);
     return rc;
 }
 
