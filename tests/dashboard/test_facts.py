@@ -143,6 +143,48 @@ class FactsTest(BusyCase):
         self.go("history/never")
         self.wait(".empty", "Nothing is known about never")
 
+    def open_set(self, name):
+        """Of two jobs in a queue with that name."""
+        for topic in name, "follow-up":
+            self.api(group("$queue/" + topic), "PUT", {"declared": True})
+        self.api("/mqtt/delayed/names/" + name, "PUT",
+                 {"topic": "follow-up", "payload": "x", "delay_s": 900, "job_set_size": 2})
+        for index in range(2):
+            self.publish(name, job_set=name, job_set_index=index)
+
+    def test_a_job_set_is_not_told_as_an_order(self):
+        self.open_set("album")
+        self.story("album", "0 of the set's 2 jobs have ended. Its deadline is")
+        worker = self.worker("album")
+        worker.message()
+        worker.message(ack=False)
+        job = self.api(group("$queue/album") + "/inflight")["data"][-1]
+        worker.publish("$job/fail/" + job["job_id"], "not an image", 1)
+        self.story("album", "The job set has finished. 1 job failed.")
+        self.look("set")
+
+        self.open_set("late")
+        self.go("delayed?search=late")
+        self.click("td button", "Reschedule")
+        self.browser.run("arguments[0].value = '2020-01-01T00:00'", self.wait("dialog input"))
+        self.click("dialog [type=submit]")
+        self.click("dialog:nth-of-type(2) [type=submit]")
+        self.story("late", "The job set reached its deadline with unfinished jobs.")
+
+    def test_deleting_a_job_set_announces_that_its_jobs_are_deleted(self):
+        self.open_set("unwanted")
+        self.go("delayed?search=unwanted")
+        self.click("td button", "Delete")
+        self.wait("dialog p", "The waiting jobs of unwanted will be deleted")
+        self.submit()
+        self.story("unwanted", "The job set was cancelled.")
+        self.assertEqual([self.api(group("$queue/" + topic))["depth"] > 0
+                          for topic in ("unwanted", "follow-up")], [False, True])
+
+    def test_a_repeating_time_out_awaits_no_payment(self):
+        self.publish("$delayed/600;every=900;id=backup/backups")
+        self.story("backup", "This time-out repeats. It fires next at")
+
     # ---- API users
 
     def whoami(self, user, password=PASSWORD):

@@ -8,7 +8,8 @@ export const shortName = (name) => name.split("/").at(-1);
 /**
  * @param {string} name a short one
  * @param {string} [owner] such as mqtt:shop; by default, this login
- * @returns {Promise<{state: string, owner?: string, pending?: object}>} pending, settled, cancelled, fired or unknown
+ * @returns {Promise<{state: string, owner?: string, pending?: object, endedSet?: object}>}
+ *   pending, settled, cancelled, fired or unknown
  */
 export async function stateOfName(name, owner) {
   const isOwn = owner === undefined || owner === `user:${api.userName()}`;
@@ -19,7 +20,7 @@ export async function stateOfName(name, owner) {
   } catch (error) {
     if (error.status === 400 || error.code === "BAD_NAME") return {state: "unknown"};  // the text cannot be a name
     if (error.status !== 404) throw error;
-    const {timeout_state: state = "unknown", settled_for: settler} = error.answer ?? {};
-    return isOwn && settler ? {state: "settled", owner: settler} : {state, owner};
+    const {timeout_state: state = "unknown", settled_for: settler, job_set: endedSet} = error.answer ?? {};
+    return isOwn && settler ? {state: "settled", owner: settler} : {state, owner, endedSet};
   }
 }

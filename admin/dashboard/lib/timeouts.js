@@ -97,9 +97,14 @@ export function moveDialog(row, due, done) {
 }
 
 /** @param {Timeout} message */
-export const cancelDialog = (message, done) => confirm(
-  t("delayed.cancel.title"), t("delayed.cancel.ask", {name: nameOf(message), time: when(message.expected_at)}),
-  t("delete"), () => attempt(() => whilePending(message, api.remove), t("delayed.cancelled", {n: 1})).then(done));
+export function cancelDialog(message, done) {
+  const [title, question, outcome] = message.job_set ? ["jobset.cancel.title", "jobset.cancel.ask", "jobset.cancel.done"] :
+    ["delayed.cancel.title", "delayed.cancel.ask", "delayed.cancelled"];
+  const values = {name: nameOf(message), time: when(message.expected_at), n: 1};
+  confirm(
+    t(title), t(question, values), t("delete"),
+    () => attempt(() => whilePending(message, api.remove), t(outcome, values)).then(done));
+}
 
 /** @param {Timeout} message */
 export async function openTimeout(message, done) {
