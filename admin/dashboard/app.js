@@ -12,7 +12,7 @@
 //               shown beside its name in the menu
 import {segments} from "./lib/address.js";
 import * as api from "./lib/api.js";
-import {h, setText, show} from "./lib/dom.js";
+import {h, nameText, setText, show} from "./lib/dom.js";
 import {when} from "./lib/format.js";
 import {icon} from "./lib/icons.js";
 import {havePermissionsChanged, loadPermissions, ownTenant} from "./lib/permissions.js";
@@ -55,9 +55,9 @@ class Page {
     this.title(title);
   }
 
-  /** The heading: texts and elements. */
+  /** The heading: texts and elements, of which the last one names the page's object. */
   title(...parts) {
-    show(this.#heading, ...parts);
+    show(this.#heading, parts.with(-1, nameText(parts.at(-1))));
     document.title = `${this.#heading.textContent} · Avocet`;
   }
 

@@ -30,6 +30,26 @@ class FactsTest(BusyCase):
         self.inspect(name + "-phone")
         self.browser.size(*LAPTOP)
 
+    # ---- names
+
+    def test_names_that_differ_in_invisible_characters_look_different(self):
+        shown = {"twin": "twin", "twin ": r"twin\u0020", "twin\u200b": r"twin\u200b",
+                 "twin 1": "twin 1", "twin  1": r"twin\u0020\u00201",
+                 "twin\xa01": r"twin\u00a01"}
+        for name in shown:
+            self.connect(name).publish("twins/" + name, "x", 1, retain=True)
+            self.api(group("$queue/twins/" + name), "PUT", {"declared": True})
+        for page, prefix in (("retained?search=twins/%23", "twins/"),
+                             ("groups?search=twins", "$queue/twins/"),
+                             ("clients?search=twin", "")):
+            self.go(page)
+            self.assertCountEqual(self.browser.texts("td.long:first-child :is(a, button)"),
+                                  [prefix + text for text in shown.values()])
+        self.go("clients/twin%20")
+        self.expect("h1", [r"Clients / twin\u0020"])
+        self.click(".top button", "Kick")
+        self.wait("dialog", r"twin\u0020")
+
     # ---- numbers
 
     def test_a_disconnected_client_has_no_traffic_figures(self):

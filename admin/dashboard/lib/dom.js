@@ -14,6 +14,13 @@ const escapeOne = (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`;
 export const escaped = (text, multiline = false) =>
   String(text).replace(UNSAFE, (c) => multiline && LAYOUT.test(c) ? c : escapeOne(c));
 
+// A page shows no spaces around a name, and several as one. The other characters look like a space, or like nothing.
+const UNSEEN = / {2,}|^\s|\s$|[\u00a0\u00ad\u200b\u2060]/g;
+
+/** Writes those as \uXXXX too, so that two names never look the same. Anything but a string is returned as it is. */
+export const nameText = (name) =>
+  typeof name === "string" ? name.replace(UNSEEN, (run) => [...run].map(escapeOne).join("")) : name;
+
 const handlers = new WeakMap();  // element → {type: function}; patch() replaces them
 
 function listen(element, type, handler) {

@@ -1,12 +1,14 @@
 // Languages: every text the dashboard shows is in texts/en.js and texts/zh.js.
 import en from "../texts/en.js";
 import zh from "../texts/zh.js";
+import {nameText} from "./dom.js";
 
 const DICTIONARIES = {
   en,
   zh
 };
 const KEY = "avocet.language";
+const NAMES = ["client", "id", "name", "subscription", "topic", "who"];  // placeholders for what a client has named
 
 function preferred() {
   const chosen = localStorage.getItem(KEY);
@@ -32,9 +34,10 @@ export function chooseLanguage(name) {
  */
 export function t(key, values = {}) {
   const text = DICTIONARIES[language][key] ?? en[key] ?? key;
+  const valueOf = (name) => NAMES.includes(name) ? nameText(values[name]) : values[name];
   return text.replace(
     /\{(\w+)(?::([^|}]*)\|([^}]*))?\}/g,
-    (_, name, one, many) => many === undefined ? values[name] ?? "" :
+    (_, name, one, many) => many === undefined ? valueOf(name) ?? "" :
       values[name] === 1                       ? one :
                                                  many);
 }

@@ -1,7 +1,7 @@
 // What pages are made of.
 import {parameter, remembered, setParameter} from "./address.js";
 import {hasActedHere, leavePage, oneAtATime} from "./clicks.js";
-import {h, put, renew, setText, show} from "./dom.js";
+import {h, nameText, put, renew, setText, show} from "./dom.js";
 import {activeForm, clearProblems, form, hasProblem, showProblem} from "./form.js";
 import {number} from "./format.js";
 import {icon} from "./icons.js";
@@ -28,10 +28,10 @@ const BREAKABLE_MAX = 512;  // characters
 export const code = (text) => h(
   "code", {},
   typeof text === "string" && text.length <= BREAKABLE_MAX ?
-    text.split("/").map((level, i) => i === 0 ? level : ["/", h("wbr"), level]) : text);
+    nameText(text).split("/").map((level, i) => i === 0 ? level : ["/", h("wbr"), level]) : nameText(text));
 /** It is plain text if the login may not open that page. */
 export const link = (to, text, attributes = {}) =>
-  mayOpen(to.split("/")[0]) ? h("a", {href: `#/${to}`, ...attributes}, text) : h("span", {}, text);
+  mayOpen(to.split("/")[0]) ? h("a", {href: `#/${to}`, ...attributes}, nameText(text)) : h("span", {}, nameText(text));
 export const empty = (text) => h("p", {class: "empty"}, text);
 
 /** Pairs of a name and a value (text or element); those without one are left out. */
@@ -180,7 +180,7 @@ export function dialog({title, subject, body, action, kind = "primary", submit, 
   };
   const content = form(
     {method: "dialog"}, sent,
-    h("header", {}, h("h2", {id}, title), subject && code(subject)), h("div", {class: "body"}, body),
+    h("header", {}, h("h2", {id}, nameText(title)), subject && code(subject)), h("div", {class: "body"}, body),
     h("footer", {}, button(t(action && !others ? "cancel" : "close"), close), more, send));
   const box = h(
     "dialog", {class: wide && "wide", "aria-labelledby": id, onclose: () => box.remove()}, content);
