@@ -50,6 +50,16 @@ class FactsTest(BusyCase):
         self.click(".top button", "Kick")
         self.wait("dialog", r"twin\u0020")
 
+    def test_a_typed_address_may_have_a_percent_sign(self):
+        self.connect("50%")
+        self.go("clients/50%")
+        self.wait(".facts .badge", "Connected")
+
+    def test_a_name_that_no_url_can_hold_is_not_blamed_on_the_node(self):
+        self.connect("..")
+        self.go("clients/..")
+        self.wait(".notice", "use avocetctl")
+
     # ---- numbers
 
     def test_a_disconnected_client_has_no_traffic_figures(self):

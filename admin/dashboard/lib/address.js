@@ -6,8 +6,17 @@ function split() {
   return [path, new URLSearchParams(query.join("?"))];
 }
 
+/** In an address that the user has typed, a percent sign may stand for itself. */
+function decode(segment) {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return segment;
+  }
+}
+
 /** The page's name and its arguments. */
-export const segments = () => split()[0].replace(/^#\/?/, "").split("/").map(decodeURIComponent);
+export const segments = () => split()[0].replace(/^#\/?/, "").split("/").map(decode);
 
 /** @returns {string} empty if the address lacks it */
 export const parameter = (name) => split()[1].get(name) ?? "";

@@ -123,7 +123,7 @@ async function call(method, path, body, parse, timeoutMs, attempt = 1) {
 /** Browsers resolve these two, encoded or not: another thing would be meant. */
 function segment(value) {
   if (value === "." || value === "..")
-    throw new ApiError(0, "BAD_NAME", `"${value}" cannot be named here: use avocetctl`);
+    throw new ApiError(400, "BAD_NAME", `"${value}" cannot be named here: use avocetctl`);
   return encodeURIComponent(value);
 }
 

@@ -18,7 +18,7 @@ export async function stateOfName(name, owner) {
     const pending = await api.get(api.path`/mqtt/delayed/names/${name}` + api.query(isOwn ? {} : {owner}));
     return {state: "pending", owner: pending.owner, pending};
   } catch (error) {
-    if (error.status === 400 || error.code === "BAD_NAME") return {state: "unknown"};  // the text cannot be a name
+    if (error.status === 400) return {state: "unknown"};  // the text cannot be a name
     if (error.status !== 404) throw error;
     const {timeout_state: state = "unknown", settled_for: settler, job_set: endedSet} = error.answer ?? {};
     return isOwn && settler ? {state: "settled", owner: settler} : {state, owner, endedSet};
