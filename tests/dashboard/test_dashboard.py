@@ -342,7 +342,7 @@ class DashboardTest(unittest.TestCase):
             text = next(fact for fact in self.browser.texts(".facts div")
                         if fact.startswith(name))
             self.assertRegex(text, r"\d \w*B of [\d,.]+ [MGT]iB")
-        self.wait(".facts div", "new messages stop at")
+        self.wait(".facts div", "including a reserve of")
         self.assertIsNone(self.browser.find(".notice"))
 
     def test_a_node_is_added_demoted_and_removed(self):

@@ -21,6 +21,12 @@ window.answer = (url) => {
   })));
 };
 """
+# A node reports this for some seconds after it has freed much memory.
+NO_COUNTED_MEMORY = """
+window.answer = async (url, options, send) => url.endsWith("/nodes") ? Response.json(
+  (await (await send()).json()).map((n) => ({...n, memory_budget_used: 0, memory_used: 7 << 20}))
+) : undefined;
+"""
 
 
 class FactsTest(BusyCase):
@@ -70,6 +76,13 @@ class FactsTest(BusyCase):
         client.disconnect()
         self.wait(".facts .badge", "Disconnected")
         self.assertIsNone(self.browser.find("dt", "Received"))
+
+    def test_a_running_node_never_uses_no_memory(self):
+        self.browser.run(NO_COUNTED_MEMORY)
+        self.go("overview")
+        self.wait("td[data-label=Memory]", "7 MiB")
+        self.go("nodes")
+        self.wait("[data-key=Memory]", "7 MiB of")
 
     def test_a_group_in_memory_lists_only_the_keywords_that_apply(self):
         self.connect("plain").subscribe("$share/plain/t", 0)

@@ -10,7 +10,10 @@ function usage(used, limit) {
   return limit > 0 ? meter(used / limit, t("usage", {used: bytes(used), limit: bytes(limit)})) : bytes(used);
 }
 
-export const memoryUsage = (node) => usage(node.memory_budget_used, node.memory_budget);
+/** The budget's figure is an estimate, which can be 0 after much memory was freed. */
+export const memoryUsed = (node) => node.memory_budget_used || node.memory_used;
+
+export const memoryUsage = (node) => usage(memoryUsed(node), node.memory_budget);
 
 /** The total is what the store holds plus what it can still get; other programs share the disk. */
 export const diskUsage = (node) => usage(node.disk_used, node.disk_used + node.disk_available);

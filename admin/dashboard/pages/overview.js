@@ -1,6 +1,6 @@
 import * as api from "../lib/api.js";
 import {attentionPanel} from "../lib/attention.js";
-import {refusalNotice} from "../lib/capacity.js";
+import {memoryUsed, refusalNotice} from "../lib/capacity.js";
 import {meter, sparkline, timeChart} from "../lib/chart.js";
 import {h, patch, setText} from "../lib/dom.js";
 import {bytes, compact, number, rate} from "../lib/format.js";
@@ -115,7 +115,7 @@ function nodesPanel() {
       received: known?.received,
       sent: known?.sent,
       connections: n.live_connections,
-      memory: n.memory_budget_used ?? n.memory_used,
+      memory: memoryUsed(n),
     };
   }));
   return {element: section(t("menu.nodes"), rows.element), update};

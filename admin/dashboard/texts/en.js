@@ -228,7 +228,7 @@ export default {
   "memory": "Memory",
   "disk": "Disk",
   "disk.budget": "Disk budget",
-  "disk.budget.left": "{budget}; new messages stop at {reserve} at the latest",
+  "disk.budget.left": "{budget} left, including a reserve of {reserve}",
   "size": "Size",
   "usage": "{used} of {limit}",
   "backlog": "All backlogs",

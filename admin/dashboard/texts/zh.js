@@ -228,7 +228,7 @@ export default {
   "memory": "内存",
   "disk": "磁盘",
   "disk.budget": "磁盘预算",
-  "disk.budget.left": "{budget}；最迟在降至 {reserve} 时拒绝新消息",
+  "disk.budget.left": "剩余 {budget}，其中 {reserve} 为预留空间",
   "size": "大小",
   "usage": "{used} / {limit}",
   "backlog": "全部积压",
