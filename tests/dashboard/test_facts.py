@@ -114,6 +114,22 @@ class FactsTest(BusyCase):
         self.click(".top button", "End exemption")
         wait_until(lambda: self.api(queue)["setting"] == {"declared": True}, SECONDS, "its end")
 
+    def test_a_job_that_is_not_found_says_where_to_look(self):
+        self.make_letters("sought", 1)
+        self.publish("sought")
+        self.go("groups/%24queue%2Fsought")
+        job_id, message_id = (text.split()[-1] for text in self.browser.texts("td.main small"))
+        self.click(".top button", "Find a job")
+        for text, answer in ((message_id, "looks like a message's ID"), (job_id, "Waiting"),
+                             ("ended", "has no history")):
+            self.enter("Deduplication key or job ID", text)
+            self.click("dialog [type=submit]")
+            self.wait("dialog [role=status]", answer)
+            self.settle()
+        self.look("lookup")
+        self.click("dialog a", "dead letters")
+        self.wait("td button", "Replay")
+
     # ---- an order's story
 
     def worker(self, topic):

@@ -4,6 +4,8 @@ import {bytes, when} from "./format.js";
 import {t} from "./text.js";
 import {code, dialog, facts, fromBase64, payloadLine, payloadView} from "./ui.js";
 
+export const MSGID = /^([0-9a-f]{16}){1,2}$/i;
+
 /** @typedef {(message: object) => object} Actions further options for a message's dialog(), such as buttons */
 
 /** @param {string} error a consumer's text, which may be a stack trace */

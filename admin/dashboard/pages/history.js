@@ -2,6 +2,7 @@
 import * as api from "../lib/api.js";
 import {h, patch} from "../lib/dom.js";
 import {duration, number, when} from "../lib/format.js";
+import {MSGID} from "../lib/messages.js";
 import {LIMIT_MAX, readPage, sparingly} from "../lib/search.js";
 import {outcomeOf, ownerOf, readVerdicts} from "../lib/story.js";
 import {t, textOr} from "../lib/text.js";
@@ -10,7 +11,6 @@ import {attempt, badge, button, code, empty, input, link} from "../lib/ui.js";
 
 const PAGE_SIZE = 100;
 const CLOCK_SLACK_MS = 3600e3;
-const MSGID = /^([0-9a-f]{16}){1,2}$/i;
 const COLOURS = {
   scheduled: "blue",
   replaced: "blue",

@@ -688,6 +688,8 @@ export default {
   "lookup.unknown": "未找到",
   "lookup.incomplete": "搜索超时，可能遗漏了该任务。",
   "lookup.no_history": "此队列未启用历史记录，无法找到已结束的任务。",
+  "lookup.letters": "查看其死信",
+  "lookup.message_id": "这看起来是消息 ID，此搜索不支持。请输入任务 ID，或在历史记录或死信页面使用该 ID。",
   "policy.allow_qos0": "允许 QoS 0 消费者",
   "policy.dead_letter_max_age_s": "死信最长保留时间",
   "policy.dead_letter_max_bytes": "死信最大容量",
