@@ -226,6 +226,14 @@ function mark(name) {
   menu.frame.querySelector("details:has([aria-current])")?.setAttribute("open", "");
 }
 
+/** Chromium sends "change" to an edited field while it is removed. Its page would then write to the next one's address. */
+function replacePage(element) {
+  const drop = (event) => event.stopPropagation();
+  stage.addEventListener("change", drop, {capture: true});
+  show(stage, element);
+  stage.removeEventListener("change", drop, {capture: true});
+}
+
 function route() {
   if (!api.loggedIn() || !stage.isConnected) return;
   const [name, ...args] = segments();
@@ -236,7 +244,7 @@ function route() {
   open = new Page(t(`menu.${known}`), known === name ? args : []);
   mark(known);
   menu.close();
-  show(stage, open.element);
+  replacePage(open.element);
   pages[known].open(open);
   // A team does not see the cluster's alarms.
   if (ownTenant() !== null) open.every(SERVICE_CHECK_S, api.checkService);

@@ -71,6 +71,14 @@ class ListsTest(BusyCase):
                     self.leave_and_return()
                     self.assertEqual(self.browser.run(SEARCHES + ".map((e) => e.value)"), texts)
 
+    def test_back_does_not_carry_a_search_to_the_previous_page(self):
+        self.go("groups?search=many")
+        self.click("nav a", "Clients")
+        self.wait("main[data-page=clients] input[type=search]").send_keys("mailer")
+        self.browser.driver.back()
+        self.wait("main[data-page=groups]")
+        self.assertEqual(self.address(), "groups?search=many")
+
     def test_a_second_page_has_the_true_count_and_survives_back(self):
         for page, second in (
                 ("clients?search=many", "51–52 of 52"),
