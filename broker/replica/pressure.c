@@ -23,6 +23,9 @@
  * are postponed, which allows for a reconnect, and how many are examined. */
 #define HIDDEN_AHEAD_MS     5000U
 #define HIDDEN_TIMEOUTS_MAX 16384U
+/* Every node keeps a moved message in memory until its next checkpoint. So a
+ * pass ends when it has moved this much. */
+#define HIDDEN_BYTES_MAX (8U << 20)
 
 /* NULL if none is pending. */
 static struct replica_proposal *newest_proposal(struct replica_proposals *all)
@@ -57,8 +60,9 @@ static bool disks_refuse_payments(const struct replica *r)
            (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT));
 }
 
-/* Full disks have no room for the command, and hold all named time-outs. */
-static void postpone(struct replica *r, const struct delayed_view *timeout)
+/* Returns true if it proposed the move. Full disks have no room for that
+ * command, and hold all named time-outs. */
+static bool postpone(struct replica *r, const struct delayed_view *timeout)
 {
     struct command move;
     if (replica_has_quorum(r) && !machine_clock(r->machine)->frozen &&
@@ -69,14 +73,16 @@ static void postpone(struct replica *r, const struct delayed_view *timeout)
         command_encode(&out, &move);
         replica_submit(r, buf_bytes(&out), NULL, NULL);
         buf_close(&out);
+        return true;
     }
+    return false;
 }
 
 static void postpone_named(struct replica *r, const struct timeout_name *name)
 {
     struct delayed_view v;
     if (name->name.len > 0 && timeout_name_find(r->machine, name, &v)) {
-        postpone(r, &v);
+        (void)postpone(r, &v);
     }
 }
 
@@ -115,12 +121,16 @@ static void postpone_upcoming(struct replica *r)
     const struct delayed *delayed = machine_delayed(r->machine);
     uint64_t until_ms = replica_now_ms(r) + HIDDEN_AHEAD_MS;
     struct pair at = delayed_upcoming(delayed, (struct pair){0});
-    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && at.high <= until_ms; n++) {
+    size_t moved = 0;
+    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && moved < HIDDEN_BYTES_MAX &&
+                         at.high <= until_ms;
+         n++) {
         struct delayed_view v;
         if (delayed_get(delayed, at.low, &v) && v.name.len > 0 &&
             u64map_get(&r->grace.owners, owner_key(delayed_owner_of(&v))) !=
                 NULL) {
-            postpone(r, &v);
+            size_t size = message_parts_size(&v.message);
+            moved += postpone(r, &v) ? size : 0;
         }
         at = delayed_upcoming(delayed, at);
     }

@@ -1,6 +1,7 @@
 """Time-outs and payments on a cluster that is full."""
 import itertools
 import json
+import pathlib
 import re
 import time
 import unittest
@@ -244,6 +245,30 @@ class HiddenPaymentTest(UnreadCase):
         self.begin_large(shop, "pictures")
         self.assertEqual(self.outcome("order", "shop"), "postponed")
         self.assertEqual(self.outcome("order", "other"), "fired")
+
+
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class LargeTimeoutsTest(UnreadCase):
+    options = ("tenant_share 100",)
+
+    def used_bytes(self):
+        status = pathlib.Path(f"/proc/{self.node.process.pid}/status").read_text(encoding="utf-8")
+        return int(re.search(r"RssAnon:\s+(\d+)", status)[1]) << 10
+
+    def test_postponing_does_not_load_them_all_into_memory(self):
+        shop, count, payload = self.connect(), 300, bytes(1 << 20)
+        due = time.monotonic() + 15
+        for i in range(count):
+            delay_ms = max(int((due - time.monotonic()) * 1000), 1000)
+            self.assertEqual(step(shop, f"$delayed/{delay_ms}ms;id=o{i}/close", payload).reason, 0)
+        shortages.exhaust_memory([self.node])
+        self.node.wait_for_checkpoint()
+        before = peak = self.used_bytes()
+        self.begin_large(shop, "pictures")
+        while time.monotonic() < due:
+            peak = max(peak, self.used_bytes())
+            time.sleep(0.02)
+        self.assertLess(peak - before, count * len(payload) // 2)
 
 
 if __name__ == "__main__":
