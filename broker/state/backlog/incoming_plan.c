@@ -1,7 +1,6 @@
 #include "broker/state/backlog/incoming_plan.h"
 
 #include "base/saturating.h"
-#include "broker/mqtt/bridge_names.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/held_topics.h"
@@ -74,9 +73,7 @@ bool incoming_plan_is_suspended(const struct machine *m,
     (void)bridge_find(m, bridge_of_incoming(s), &record);
     return m->clock.frozen ||
            (own != NULL && own->row.key != record.session &&
-            session_online(m, own) &&
-            bytes_equal_str(session_text(own, SESSION_USERNAME),
-                            BRIDGE_USERNAME));
+            session_online(m, own) && bridge_has_session(own));
 }
 
 void incoming_plan_note(const struct session *s, uint64_t key, uint32_t removed)

@@ -1,7 +1,6 @@
 /* Reading the machine: for the API, and to tell what there is. */
 #include "broker/state/commands/machine_read.h"
 
-#include "broker/mqtt/bridge_names.h"
 #include "broker/state/ground/groups/totals.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/held_topics.h"
@@ -35,8 +34,8 @@ static void session_fill(const struct machine *m, const struct session *s,
         .disconnected_ms = s->disconnected_ms,
     };
     struct bridge_record bridge;
-    out->is_bridge = bytes_equal_str(out->username, BRIDGE_USERNAME) &&
-                     bridge_find(m, out->client_id, &bridge);
+    out->is_bridge =
+        bridge_has_session(s) && bridge_find(m, out->client_id, &bridge);
     out->lacks_remote = out->is_bridge && bridge.absent;
     if (out->online) {
         out->node = s->node;
