@@ -49,9 +49,8 @@ struct space_forecast space_forecast_at(const struct machine *m,
     struct forecasting f = {.m = m, .disk_max = disk_max};
     stream_each(m, forecast_stream, &f);
     f.result.letter_bytes = letters_bytes_at_risk(m, disk_max);
-    uint64_t used = quota_disk_use(m->quotas);
-    f.result.skips = used >= disk_max / 100 * BACKLOG_DORMANT_PERCENT;
-    f.result.refuses = used >= disk_max;
+    f.result.skips = admission_may_skip_at(m, disk_max);
+    f.result.refuses = quota_disk_use(m->quotas) >= disk_max;
     return f.result;
 }
 

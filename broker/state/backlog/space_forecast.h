@@ -16,7 +16,7 @@ struct space_forecast {
     uint64_t letter_bytes;  /* deleted, at the latest as backlogs grow */
     uint64_t stream_bytes;  /* deleted at once */
     uint64_t history_bytes; /* likewise */
-    bool skips;             /* unused receivers could miss new messages */
+    bool skips;             /* some receivers could miss new messages */
     bool refuses;           /* publishers would be refused */
 };
 struct space_forecast space_forecast_at(const struct machine *m,

@@ -709,3 +709,11 @@ bool admission_may_have_risks(const struct machine *m)
            !quota_disk_is_ample_in_cluster(&grown, MARK_LEFTOVER) ||
            backlog_grown(bytes) >= builtin_max_bytes(m);
 }
+
+bool admission_may_skip_at(const struct machine *m, uint64_t disk_max)
+{
+    struct quotas quotas = *m->quotas;
+    quotas.max[QUOTA_BACKLOG] = disk_max;
+    return has_shares(m) ? quota_disk_may_be_full(&quotas, MARK_SHORT)
+                         : quota_disk_is_at(&quotas, MARK_DORMANT);
+}

@@ -128,5 +128,8 @@ struct backlog_outlook admission_outlook_of_group(const struct machine *m,
                                                   const struct group *g);
 /* False if no session or group has a risk. It visits none of them. */
 bool admission_may_have_risks(const struct machine *m);
+/* Could a receiver other than a leftover miss new messages, if queue_disk_max
+ * were `disk_max`? */
+bool admission_may_skip_at(const struct machine *m, uint64_t disk_max);
 
 #endif

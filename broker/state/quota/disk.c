@@ -147,6 +147,14 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
     return full;
 }
 
+bool quota_disk_may_be_full(const struct quotas *q, unsigned percent)
+{
+    bool has_shares = holdings_total(q->holdings, USE_RECEIVERS) > 1 ||
+                      lanes_named_count(q->lanes) > 0;
+    return quota_disk_is_at(q, percent) ||
+           (has_shares && quota_disk_is_at(q, q->share * q->share / 100));
+}
+
 bool quota_disk_limits_letters(const struct quotas *q,
                                struct quota_backlog backlog, unsigned percent)
 {

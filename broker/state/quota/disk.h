@@ -37,6 +37,8 @@ bool quota_disk_is_tight(const struct quotas *q);
  * share or a limit is noted if `notes` is set. */
 bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
                         unsigned percent, bool notes);
+/* False if that holds for no backlog, apart from the tenants' own limits. */
+bool quota_disk_may_be_full(const struct quotas *q, unsigned percent);
 
 /* The bytes of the pages of all dead letters. Linear in the number of lists. */
 uint64_t quota_disk_use_of_letters(const struct quotas *q);

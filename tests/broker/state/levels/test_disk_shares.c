@@ -1,6 +1,7 @@
 /* One rule shares queue_disk_max among backlogs and their dead letters. */
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/backlog/space_forecast.h"
 #include "broker/state/commands/payment_grace.h"
 #include "broker/state/timeouts/timeout_names.h"
 #include "tests/broker/state/levels/both_sides.h"
@@ -110,6 +111,22 @@ Test(disk_shares, a_message_that_no_receiver_can_store_is_refused)
     unsigned accepted = fill("t/a", 1500);
     cr_assert_lt(accepted, 1500);
     cr_assert_eq(group_unfinished(the_group()), accepted);
+    world_close();
+}
+
+/* For the limit of which the backlogs would use this percentage. */
+static bool is_skipping_forecast(unsigned percent)
+{
+    uint64_t disk_max = fixture_backlog(f).disk_bytes * 100 / percent;
+    return space_forecast_at(f->m[0], disk_max).skips;
+}
+
+Test(disk_shares, the_forecast_of_skipped_messages_follows_the_shares)
+{
+    start_default_group();
+    (void)fill("t/a", 1500);
+    cr_assert(is_skipping_forecast(disk_percent()), "it is at its share");
+    cr_assert_not(is_skipping_forecast(60));
     world_close();
 }
 
