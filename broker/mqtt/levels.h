@@ -312,5 +312,7 @@
 #define TENANT_QUEUES_LEVEL 10U
 /* A login can end with its rules, while its time-outs still fire. */
 #define LOGIN_PURGE_LEVEL 10U
+/* A queue's purge can keep the jobs that have arrived later. */
+#define BOUNDED_DRAIN_LEVEL 10U
 
 #endif

@@ -456,7 +456,11 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
                                           (c->which & 1) != 0, c->client};
         break;
     case COMMAND_DRAIN:
-        out->drain = (struct command_drain){filter, c->how};
+        out->drain = (struct command_drain){
+            .group = filter,
+            .max = c->how,
+            .limit = c->which % 4,
+            .last_id = (c->which & 4) != 0 ? (uint64_t)c->which << 16U : 0};
         break;
     case COMMAND_PURGE:
         out->purge = purge_of(c);

@@ -2,8 +2,10 @@
 #include "broker/state/commands/drain.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/handover.h"
+#include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/latest_only.h"
 #include "broker/state/model/machine_internal.h"
@@ -50,14 +52,38 @@ uint64_t machine_drain_group(struct machine *m, struct group *g, size_t max)
     return waiting - groups_drain(m->groups, g, max);
 }
 
+/* Drops jobs from the head only. It may free the group. */
+static void drain_part(struct machine *m, struct group *g, size_t max,
+                       const struct command_drain *c,
+                       struct machine_result *result)
+{
+    result->id = group_depth(g);
+    if (c->last_id != 0) {
+        size_t dropped = groups_drain_until(m->groups, g, max, c->last_id);
+        result->id -= dropped;
+        result->reason = dropped < max ? COMMAND_DRAIN_DONE : 0;
+    } else if (c->limit > group_head_count(g) || group_oldest_side(g) != NULL) {
+        result->reason = COMMAND_DRAIN_ON_DISK;
+    } else {
+        result->id -= groups_drain(m->groups, g, max);
+    }
+}
+
 void machine_do_drain(struct machine *m, const struct command_drain *c,
                       struct machine_result *result)
 {
     struct group *g = groups_named(m->groups, c->group);
-    if (g == NULL) {
+    if (g == NULL || (command_drain_is_bounded(c) &&
+                      machine_level(m) < BOUNDED_DRAIN_LEVEL)) {
         result->ignored = true;
         return;
     }
     size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
-    result->id = machine_drain_group(m, g, max);
+    max = c->limit != 0 && c->limit < max ? (size_t)c->limit : max;
+    if (c->last_id != 0 ||
+        (c->limit != 0 && c->limit < group_depth(g) + g->newer_count)) {
+        drain_part(m, g, max, c, result);
+    } else {
+        result->id = machine_drain_group(m, g, max);
+    }
 }

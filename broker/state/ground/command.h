@@ -338,6 +338,19 @@ struct command_revoke {
 struct command_drain {
     struct bytes group;
     uint32_t max; /* messages: the oldest of those that wait */
+    /* The bounds need BOUNDED_DRAIN_LEVEL; 0: none. Jobs on disk can only be
+     * dropped all at once, so they stay unless `limit` covers the backlog. */
+    uint64_t limit;   /* jobs that this and the following commands may drop */
+    uint64_t last_id; /* only jobs in memory, up to this id */
+};
+static inline bool command_drain_is_bounded(const struct command_drain *c)
+{
+    return c->limit != 0 || c->last_id != 0;
+}
+/* The reason in the result of DRAIN, unless that is 0. */
+enum command_drain_outcome {
+    COMMAND_DRAIN_ON_DISK = 0x83, /* `limit` would split the jobs on disk */
+    COMMAND_DRAIN_DONE = 0x92,    /* no job up to `last_id` is left */
 };
 struct command_expire {
     uint32_t max;                 /* sessions and retained messages */

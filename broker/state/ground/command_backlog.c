@@ -11,6 +11,10 @@ void command_drain_encode(struct buf *out, const struct command_drain *c)
 {
     buf_add_blob(out, c->group);
     buf_add_uvarint(out, c->max);
+    if (command_drain_is_bounded(c)) {
+        buf_add_uvarint(out, c->limit);
+        buf_add_uvarint(out, c->last_id);
+    }
 }
 
 void command_drain_decode(struct reader *r, struct command_drain *c)
@@ -18,7 +22,12 @@ void command_drain_decode(struct reader *r, struct command_drain *c)
     c->group = reader_blob(r);
     uint64_t max = reader_uvarint(r);
     r->failed |= max > UINT32_MAX;
-    c->max = (uint32_t)max;
+    *c = (struct command_drain){.group = c->group, .max = (uint32_t)max};
+    if (!r->failed && reader_left(r) > 0) {
+        c->limit = reader_uvarint(r);
+        c->last_id = reader_uvarint(r);
+        r->failed |= !command_drain_is_bounded(c);
+    }
 }
 
 void command_purge_encode(struct buf *out, const struct command_purge *c)

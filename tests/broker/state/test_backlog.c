@@ -708,8 +708,9 @@ Test(backlog, drain_empties_head_and_lane)
 {
     (void)fixture_setting(f, SETTING, "declared=true");
     publish(1, 3000);
-    const struct command drain = {.type = COMMAND_DRAIN,
-                                  .drain = {bytes_str(GROUP), 1000}};
+    const struct command drain = {
+        .type = COMMAND_DRAIN,
+        .drain = {.group = bytes_str(GROUP), .max = 1000}};
     cr_assert_eq(fixture_apply(f, 1, &drain).id, 0);
     cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_DRAINED), 3000);
     fixture_refill(f);

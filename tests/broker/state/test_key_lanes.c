@@ -176,8 +176,9 @@ Test(key_lanes, a_purge_takes_the_lanes_in_slices)
     publish_keys(0, 1500, 1500);
     start(0, reject_all);
     settle();
-    const struct command drain = {.type = COMMAND_DRAIN,
-                                  .drain = {bytes_str(GROUP), 1000}};
+    const struct command drain = {
+        .type = COMMAND_DRAIN,
+        .drain = {.group = bytes_str(GROUP), .max = 1000}};
     cr_assert_gt(fixture_apply(f, 1, &drain).id, 0);
     cr_assert_eq(fixture_apply(f, 1, &drain).id, 0);
     cr_assert_eq(dropped_in_all(), 1500);

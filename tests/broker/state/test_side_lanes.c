@@ -221,8 +221,9 @@ Test(side_lanes, messages_expire_in_them)
 Test(side_lanes, a_purge_empties_them)
 {
     shelve_retries();
-    const struct command drain = {.type = COMMAND_DRAIN,
-                                  .drain = {bytes_str(GROUP), 1000}};
+    const struct command drain = {
+        .type = COMMAND_DRAIN,
+        .drain = {.group = bytes_str(GROUP), .max = 1000}};
     cr_assert_eq(fixture_apply(f, 1, &drain).id, 0);
     cr_assert_eq(the_group()->counts.dropped[GROUP_DROP_DRAINED], 100);
     fixture_check(f);

@@ -588,9 +588,10 @@ Test(steps, so_does_a_late_puback)
 Test(steps, a_purged_job_on_disk_is_finished)
 {
     uint64_t job = shelve_late_job();
-    (void)fixture_apply(f, 1,
-                        &(struct command){.type = COMMAND_DRAIN,
-                                          .drain = {bytes_str(GROUP), 1000}});
+    (void)fixture_apply(
+        f, 1,
+        &(struct command){.type = COMMAND_DRAIN,
+                          .drain = {.group = bytes_str(GROUP), .max = 1000}});
     expect_refused(STEP(.job = job, .by = &consumers[0]), 0x80,
                    STEP_JOB_FINISHED);
 }

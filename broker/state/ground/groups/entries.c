@@ -418,15 +418,62 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
     return 0;
 }
 
+static void end_drain(struct groups *gs, struct group *g)
+{
+    if (groups_keys_unblock(g) && g->waiting.count > 0) {
+        groups_gate_wake_in(gs, g, GROUP_PURGE_PAUSE_MS);
+    }
+    groups_group_review(gs, g);
+}
+
 size_t groups_drain(struct groups *gs, struct group *g, size_t max)
 {
     size_t n = 0;
     for (; n < max && group_head_count(g) > 0; n++) {
         groups_entry_drop(gs, groups_oldest(g), GROUP_DROP_DRAINED);
     }
-    if (groups_keys_unblock(g) && g->waiting.count > 0) {
-        groups_gate_wake_in(gs, g, GROUP_PURGE_PAUSE_MS);
+    end_drain(gs, g);
+    return n;
+}
+
+/* The retries are in order of time, so a later job may precede older ones.
+ * Dropping changes the set, so the ids are collected first. */
+static size_t drain_deferred(struct groups *gs, struct group *g, size_t max,
+                             uint64_t last_id)
+{
+    uint64_t *ids = mem_zalloc(max + 1, sizeof *ids);
+    size_t count = 0;
+    struct group_entry *e = NULL;
+    for (struct ordered_pos pos = ordered_first();
+         count < max && (e = ordered_at(&g->deferred, pos)) != NULL;
+         pos = ordered_next(&g->deferred, pos)) {
+        if (e->row.key <= last_id) {
+            ids[count++] = e->row.key;
+        }
     }
-    groups_group_review(gs, g);
+    size_t n = 0;
+    for (size_t i = 0; i < count; i++) {
+        e = groups_entry(gs, ids[i]);
+        if (e != NULL && e->member == NULL) {
+            groups_entry_drop(gs, e, GROUP_DROP_DRAINED);
+            n++;
+        }
+    }
+    mem_free(ids);
+    return n;
+}
+
+size_t groups_drain_until(struct groups *gs, struct group *g, size_t max,
+                          uint64_t last_id)
+{
+    size_t n = drain_deferred(gs, g, max, last_id);
+    for (; n < max; n++) {
+        struct group_entry *e = ordered_at(&g->waiting, ordered_first());
+        if (e == NULL || e->row.key > last_id) {
+            break;
+        }
+        groups_entry_drop(gs, e, GROUP_DROP_DRAINED);
+    }
+    end_drain(gs, g);
     return n;
 }

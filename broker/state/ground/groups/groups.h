@@ -618,6 +618,9 @@ void groups_consume(struct groups *gs, struct group_entry *e,
 /* Drops the oldest waiting messages, at most `max`; returns how many. Frees the
  * group if nothing is left. */
 size_t groups_drain(struct groups *gs, struct group *g, size_t max);
+/* The same, but it keeps the entries whose id is above `last_id`. */
+size_t groups_drain_until(struct groups *gs, struct group *g, size_t max,
+                          uint64_t last_id);
 /* The next online member by the group's strategy for a message that is not
  * queued (transient group, or QoS 0), whose node is in `live` (bits); NULL if
  * none. `draw` is a deterministic number for the random strategy. */

@@ -108,8 +108,8 @@ Test(space_levels, a_new_policy_applies_after_a_purge, .fini = world_close)
 {
     open_at_level(KEPT_END_LEVEL);
     change_policy("durable=true", "linger_s=60");
-    const struct command purge = {.type = COMMAND_DRAIN,
-                                  .drain = {bytes_str(GROUP), 10}};
+    const struct command purge = {
+        .type = COMMAND_DRAIN, .drain = {.group = bytes_str(GROUP), .max = 10}};
     cr_assert_not(fixture_apply(f, 1, &purge).ignored);
     fixture_reload(f, 1);
     pass_ms(1000);
