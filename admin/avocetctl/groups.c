@@ -63,6 +63,7 @@ void groups_print(FILE *out, const json_t *group)
     json_t *numbers = json_copy((json_t *)(uintptr_t)group);
     (void)json_object_del(numbers, "policy");
     (void)json_object_del(numbers, "members");
+    (void)json_object_del(numbers, "purge_mark");
     hide_unknown_counts(numbers);
     table_print_object(out, numbers);
     json_decref(numbers);

@@ -8,6 +8,7 @@
 #include "admin/http/core/routes_barrier.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/group_name.h"
+#include "admin/http/messages/group_purge.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/handlers.h"
 #include "cluster/common/levels.h"
@@ -27,8 +28,6 @@
 
 #include <stdlib.h>
 
-/* Dropped per command of a drain. */
-#define DRAIN_ROUND 1000u
 /* Of a member in a response, besides its client id. */
 #define MEMBER_JSON_BYTES 150u
 
@@ -43,6 +42,7 @@ struct groups_job {
     struct buf setting;  /* its name; then its value */
     struct buf words;    /* of a policy that is to replace it */
     uint64_t id, left;   /* of the group; what waits in it */
+    uint64_t purge_mark; /* see group_purge.h */
     uint64_t unfiltered; /* of those: a reader may yet leave them out */
     size_t sinks;        /* counted only for the scope $share */
     bool counts_only;    /* see visible.h */
@@ -115,6 +115,7 @@ static void get_run(void *owner, struct job *j)
         scope_group_access(j->request->scope, m, group) == GROUP_COUNTS_ONLY;
     (void)stream_mismatch(group, g->mismatch);
     g->left = group_depth(group) + group->newer_count;
+    g->purge_mark = group_purge_mark(group);
     if (group->stream.filter.topics.len > 0 || group->stream.at.no_local) {
         g->unfiltered = group_unread(group);
     }
@@ -363,6 +364,9 @@ static void get_done(struct request *q, struct job *j)
     }
     if (g->counts_only) {
         set(s->group, "counts_only", json_true());
+    }
+    if (g->purge_mark != 0 && q->scope == NULL && group_purge_has_bounds(q)) {
+        set(s->group, "purge_mark", json_id(g->purge_mark));
     }
     if (g->unfiltered > 0) {
         request_warn(q,
@@ -687,59 +691,16 @@ void api_groups_resume(struct request *q)
     look_up(q, resume_found);
 }
 
-/* ---- draining: what waits now, in rounds */
-struct drain {
-    uint64_t found, left;
-};
-
-static void drain_on(struct request *q);
-
-static void drained(struct request *q, struct job *j)
-{
-    const struct submit *s = (struct submit *)j;
-    struct drain *d = q->state;
-    if (s->status != 0) {
-        request_unconfirmed(q);
-        return;
-    }
-    if (!s->ignored && s->id < d->found) { /* the id is how many still wait */
-        q->deleted = d->found - s->id;
-    }
-    d->left -= d->left < DRAIN_ROUND ? d->left : DRAIN_ROUND;
-    d->left = s->ignored || s->id == 0 ? 0 : d->left;
-    drain_on(q);
-}
-
-static void drain_on(struct request *q)
-{
-    const struct drain *d = q->state;
-    if (d->left == 0) {
-        request_no_content(q);
-        return;
-    }
-    uint64_t max = d->left < DRAIN_ROUND ? d->left : DRAIN_ROUND;
-    struct command c = {
-        .type = COMMAND_DRAIN,
-        .drain = {.group = request_parameter(q, 0), .max = (uint32_t)max}};
-    job_submit(q, &c, 0, drained);
-}
+/* ---- draining */
 
 static void drain_found(struct request *q, struct job *j)
 {
     const struct groups_job *g = (struct groups_job *)j;
     if (g->id == 0) {
         group_not_found(q);
-        return;
+    } else {
+        group_purge_begin(q, g->left);
     }
-    struct drain *d = request_state(q, sizeof *d, NULL);
-    uint64_t max = UINT64_MAX;
-    if (query_has(&q->query, "max_messages")) { /* validated */
-        (void)text_number(query_get(&q->query, "max_messages"), &max);
-    }
-    d->found = g->left;
-    d->left = g->left < max ? g->left : max;
-    q->deletes = true;
-    drain_on(q);
 }
 
 void api_groups_drain(struct request *q)
