@@ -170,6 +170,29 @@ class ActionsTest(BusyCase):
         self.click("[type=submit]")
         self.wait(".toast.warning", "is a duplicate")
 
+    def test_an_edit_keeps_what_another_administrator_has_changed_meanwhile(self):
+        self.go("tenants")
+        self.click("td button", "Edit")
+        self.enter("Max sessions", "7")
+        self.addCleanup(self.api, "/tenants/shop", "PUT",
+                        {"max_sessions": 0, "max_memory": 0, "shared_names": False})
+        self.api("/tenants/shop", "PUT", {"max_memory": 10**9, "shared_names": True})
+        self.refresh()
+        self.submit()
+        tenant = self.api("/tenants/shop")
+        self.assertEqual((tenant["max_sessions"], tenant["max_memory"], tenant["shared_names"]),
+                         (7, 10**9, True))
+
+    def test_an_edit_of_a_user_does_not_restore_a_revoked_role(self):
+        self.go("users")
+        self.click("td button", "Edit")
+        self.enter("Description", "on leave")
+        self.addCleanup(self.api, "/users/ann", "PUT", {"role": "administrator", "description": ""})
+        self.api("/users/ann", "PUT", {"role": "viewer"})
+        self.submit()
+        user = self.api("/users/ann")
+        self.assertEqual((user["role"], user["description"]), ("viewer", "on leave"))
+
     # ---- forms
 
     def test_every_dialog_trims_its_text_and_shows_its_error_on_a_phone(self):

@@ -60,10 +60,11 @@ const merge = (shown, edited, stored) => [...new Set([
 ])];
 
 /**
- * @param {Tenant | undefined} tenant undefined declares a new one
+ * @param {Tenant | undefined} row undefined declares a new one
  * @param {() => unknown} done
  */
-export function tenantDialog(tenant, done) {
+export function tenantDialog(row, done) {
+  const tenant = row && {...row};  // a refresh changes the row
   const name = input({required: true, maxlength: 64, pattern: "[A-Za-z0-9_.@\\-]+", value: tenant?.name});
   const lists = LISTS.map((key) => [key, h("textarea", {name: key, rows: 3, spellcheck: "false", value: tenant?.[key].join("\n")})]);
   const shown = lists.map(([, area]) => linesOf(area));

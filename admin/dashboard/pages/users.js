@@ -20,7 +20,10 @@ export function userDialog(user, refresh, tenant) {
   const password = input({name: "password", type: "password", autocomplete: "new-password", required: true});
   const about = input({name: "description", value: user?.description ?? ""});
   const role = select(ROLES.map((r) => [r, t(`role.${r}`)]), {value: user?.role ?? "viewer"});
-  const change = () => ({description: about.value, role: role.value});
+  const values = () => ({description: about.value, role: role.value});
+  // Only what was edited is sent, so that a role that was revoked meanwhile does not return.
+  const shown = user ? values() : {};
+  const change = () => Object.fromEntries(Object.entries(values()).filter(([key, value]) => value !== shown[key]));
   const move = () => tenant.value() ? {tenant: tenant.value()} : {tenant: "", scoped: false};
   const update = () => api.change(pathOf(user), {...change(), ...tenant.isChanged() && move()});
   dialog({
