@@ -74,6 +74,39 @@ class CrashTest(ApiCase):
         self.assertEqual(self.past([victim, self.node], until_ms), 2 * [before])
 
 
+class GapTest(ApiCase):
+    node_count = 3
+
+    def crash(self, victim):
+        """Kills it after traffic that no sample has. Returns the time_stamp of that interval."""
+        wait_until(lambda: len(self.get(FINE)) > 1 and 5.5 < time.time() % SAMPLE_S < 7.5,
+                   SECONDS, "a recorded point")
+        lost_ms = int(time.time() // SAMPLE_S * SAMPLE_S * 1000)
+        victim.api("/api/v5/publish/bulk", "POST", 50 * [{"topic": "t", "payload": "x"}])
+        victim.kill()
+        return lost_ms
+
+    def assert_gap(self, nodes, lost_ms):
+        for node in nodes:
+            def stamps(node=node):
+                return [point["time_stamp"] for point in node.api("/api/v5" + FINE)[1]]
+            wait_until(lambda: max(stamps(), default=0) > lost_ms, SECONDS, "a later point")
+            self.assertNotIn(lost_ms, stamps())
+            self.assertIn(lost_ms - 1000 * SAMPLE_S, stamps())
+
+    def test_the_interval_of_a_kill_is_a_gap_on_all_nodes_and_after_restarts(self):
+        victim, other = (node for node in self.nodes if node is not self.node)
+        lost_ms = self.crash(victim)
+        self.assert_gap([self.node, other], lost_ms)
+        for node in self.node, other:
+            node.terminate()
+        for node in self.nodes:
+            node.start()
+        for node in self.nodes:
+            node.wait_serving(SECONDS)
+        self.assert_gap(self.nodes, lost_ms)
+
+
 @tier.deep_only
 class DaysTest(unittest.TestCase):
     def test_charts_of_days_have_only_whole_intervals_with_their_true_counts(self):
@@ -126,6 +159,16 @@ class RestartTest(ApiCase):
         points = len(self.get(FINE))
         wait_until(lambda: len(self.get(FINE)) > points, SECONDS, "the next point")
         self.assertEqual(received(), 50)
+
+    def test_the_interval_of_a_quick_restart_is_a_gap(self):
+        wait_until(lambda: self.get(FINE) and time.time() % SAMPLE_S < 3, SECONDS, "a point")
+        lost_ms = int(time.time() // SAMPLE_S * SAMPLE_S * 1000)
+        self.call(202, "POST", "/publish/bulk", 50 * [{"topic": "t", "payload": "x"}])
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving(SECONDS)
+        wait_until(lambda: self.get(FINE)[-1]["time_stamp"] > lost_ms, SECONDS, "a later point")
+        self.assertNotIn(lost_ms, [point["time_stamp"] for point in self.get(FINE)])
 
 
 class RatesTest(ApiCase):

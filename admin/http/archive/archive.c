@@ -4,6 +4,7 @@
 #include "admin/http/auth/audit.h"
 #include "admin/http/auth/token_store.h"
 #include "admin/http/monitoring/alarms.h"
+#include "admin/http/monitoring/gaps.h"
 #include "admin/http/monitoring/group_history.h"
 #include "admin/http/monitoring/history.h"
 #include "admin/http/monitoring/monitor.h"
@@ -23,6 +24,7 @@
 #define PERIOD_MS  60000U
 #define SPACING_MS 4000U /* between two writes that events cause */
 #define MIB        ((size_t)1 << 20)
+#define GAPS_BYTES (ARCHIVE_FILE_HEADER + GAPS_MAX * sizeof(uint32_t))
 
 /* ---- what is stored */
 
@@ -47,6 +49,21 @@ static bool load_sums(struct http *h, struct bytes data)
     struct reader in = reader_of(data);
     return monitor_decode(history_cluster_monitor(h->history), &in) &&
            reader_done(&in);
+}
+
+static void save_gaps(struct http *h, struct buf *out)
+{
+    gaps_encode(history_gaps(h->history), out);
+}
+
+static bool load_gaps(struct http *h, struct bytes data)
+{
+    return gaps_decode(history_gaps(h->history), data);
+}
+
+static uint64_t revision_of_gaps(const struct http *h)
+{
+    return history_gaps(h->history)->revision;
 }
 
 static void save_groups(struct http *h, struct buf *out)
@@ -97,7 +114,8 @@ static const struct part {
     uint64_t (*revision)(const struct http *h); /* NULL: it has no events */
 } parts[] = {
     {"charts", 1 * MIB, save_charts, load_charts, NULL},
-    {"sums", 1 * MIB, save_sums, load_sums, NULL},
+    {"sums", 1 * MIB - GAPS_BYTES, save_sums, load_sums, NULL},
+    {"gaps", GAPS_BYTES, save_gaps, load_gaps, revision_of_gaps},
     {"groups", 7 * MIB, save_groups, load_groups, NULL},
     {"alarms", 4 * MIB, save_alarms, load_alarms, revision_of_alarms},
     {"audit", 7 * MIB, save_audit, load_audit, revision_of_audit},

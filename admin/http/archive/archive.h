@@ -1,11 +1,11 @@
 /* Keeps this node's charts, alarm history, audit log and latest logouts across
- * restarts, in six files in DATA_DIR/monitoring that have at most 21 MiB
+ * restarts, in seven files in DATA_DIR/monitoring that have at most 21 MiB
  * together.
  *
  * Every minute, and at a stop, the files that have changed are replaced. A new
- * alarm or audit entry is saved within 5 s. A thread of its own writes, so a
- * slow disk does not delay the API. A file that cannot be read or written only
- * causes a warning. Owner: the admin thread. */
+ * alarm, audit entry or gap is saved within 5 s. A thread of its own writes, so
+ * a slow disk does not delay the API. A file that cannot be read or written
+ * only causes a warning. Owner: the admin thread. */
 #ifndef ADMIN_HTTP_ARCHIVE_ARCHIVE_H
 #define ADMIN_HTTP_ARCHIVE_ARCHIVE_H
 

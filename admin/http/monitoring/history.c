@@ -3,11 +3,15 @@
  * The nodes' own histories do not always add up to the cluster's: a node that
  * is down has no part in the sum, and a client that moved is in two nodes'
  * peaks. So each node also records the cluster's sum when a sample is new. A
- * crash loses a node's latest records, so an answer uses those of all nodes. */
+ * crash loses a node's latest records, so an answer uses those of all nodes.
+ *
+ * No record has what a node did after its last reported sample. Each node notes
+ * those spans as gaps, and an answer leaves out the gaps of all nodes. */
 #include "admin/http/monitoring/history.h"
 
 #include "admin/http/core/dates.h"
 #include "admin/http/core/peers.h"
+#include "admin/http/monitoring/gaps.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/history_sum.h"
 #include "admin/http/monitoring/metrics.h"
@@ -21,6 +25,8 @@
 /* After the end of a span, every node has taken its sample by then. */
 #define COLLECT_AFTER_S    4U
 #define COLLECT_LATEST_S   30 /* includes that sample */
+/* The most samples that a crash loses; see archive.h. */
+#define LOST_SPANS_MAX 8U
 
 static const char *const node_names[MONITORED_COUNT] = {
     [MONITORED_RECEIVED] = "received",
@@ -43,16 +49,81 @@ struct collection {
     size_t waiting;
 };
 
+/* The last sample that another node has reported. */
+struct report {
+    uint64_t span; /* 0: none since its last gap */
+    uint64_t incarnation;
+};
+
 /* Counters and gauges of the samples are those of metrics.c, which are counted
  * anew when a span is over: so a sample is taken a second later. */
 struct history {
     struct monitor *monitor;
     struct monitor *cluster; /* the sums that this node has recorded */
     struct collection collection;
+    struct report reports[CLUSTER_NODES_MAX + 1];
+    struct gaps gaps;
     uint64_t span;                        /* that runs; 0: none yet */
     uint64_t counted[MONITORED_HAPPENED]; /* up to the last sample */
     bool due;                             /* the span before has no sample */
 };
+
+/* ---- gaps */
+
+/* 0 if the node is down or unreachable. */
+static uint64_t incarnation_of(const struct http *h, uint64_t node)
+{
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        const struct cluster_member *m = &h->status.members[i];
+        if (m->id == node && m->live && m->linked) {
+            return m->incarnation;
+        }
+    }
+    return 0;
+}
+
+static void note_lost_nodes(const struct http *h, uint64_t span)
+{
+    struct history *y = h->history;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        struct report *r = &y->reports[id];
+        if (r->span == 0 || r->incarnation == incarnation_of(h, id)) {
+            continue;
+        }
+        for (uint64_t s = span; s > r->span && span - s < LOST_SPANS_MAX; s--) {
+            gaps_add(&y->gaps, (uint32_t)s);
+        }
+        *r = (struct report){0};
+    }
+}
+
+/* This node may have run earlier in the span in which it starts. No other node
+ * notices that if it is alone, or if all of them restart. */
+static void note_own_restart(struct history *y, uint64_t span)
+{
+    for (uint64_t back = 1; back <= LOST_SPANS_MAX && back < span; back++) {
+        if (monitor_has_sample(y->monitor, (span - back) * MONITOR_FINE_S)) {
+            gaps_add(&y->gaps, (uint32_t)span);
+        }
+    }
+}
+
+/* As points that have only a time. */
+static json_t *gap_points(const struct http *h, uint64_t latest_s)
+{
+    const struct gaps *g = &h->history->gaps;
+    uint64_t now_s = replica_now_ms(h->replica) / 1000;
+    json_t *points = json_array();
+    for (size_t i = 0; i < g->count; i++) {
+        uint64_t begin_s = (uint64_t)g->spans[i] * MONITOR_FINE_S;
+        if (begin_s <= now_s && now_s - begin_s <= latest_s) {
+            json_array_append_new(
+                points, json_pack("{s:o}", "time_stamp",
+                                  json_uint(date_of_event(begin_s * 1000))));
+        }
+    }
+    return points;
+}
 
 /* ---- taking samples */
 
@@ -114,6 +185,18 @@ static void end_collection(struct history *y)
     c->nodes = NULL;
 }
 
+static void note_report(struct http *h, uint64_t node, const json_t *points)
+{
+    struct history *y = h->history;
+    uint64_t span = y->collection.span;
+    uint64_t incarnation = incarnation_of(h, node);
+    note_lost_nodes(h, y->span); /* it may have restarted since the last tick */
+    if (incarnation != 0 &&
+        history_sum_has(points, date_of_event(span * MONITOR_FINE_S * 1000))) {
+        y->reports[node] = (struct report){span, incarnation};
+    }
+}
+
 static void on_collected(struct request *q, struct job *j)
 {
     const struct ask *a = (const struct ask *)j;
@@ -121,6 +204,7 @@ static void on_collected(struct request *q, struct job *j)
     assert(c->waiting > 0);
     if (a->ok && a->status == 200) {
         json_array_append(c->nodes, a->body);
+        note_report(j->http, a->node, a->body);
     }
     if (--c->waiting == 0) {
         end_collection(j->http->history);
@@ -155,7 +239,9 @@ void history_tick(struct http *h)
     struct history *y = h->history;
     uint64_t now_s = replica_now_ms(h->replica) / 1000;
     uint64_t span = now_s / MONITOR_FINE_S;
+    note_lost_nodes(h, span);
     if (y->span == 0) {
+        note_own_restart(y, span);
         memcpy(y->counted, totals(h), sizeof y->counted);
     } else if (span != y->span) {
         metrics_count(h, NULL);
@@ -194,6 +280,11 @@ struct monitor *history_monitor(struct history *y)
 struct monitor *history_cluster_monitor(struct history *y)
 {
     return y->cluster;
+}
+
+struct gaps *history_gaps(struct history *y)
+{
+    return &y->gaps;
 }
 
 /* ---- GET /monitor */
@@ -253,8 +344,9 @@ void api_history_internal(struct request *q)
     }
     json_t *answer = own_points(q->http, latest_s);
     if (query_has(&q->query, "sums")) {
-        answer = json_pack("{s:o,s:o}", "own", answer, "sums",
-                           recorded_points(q->http, latest_s));
+        answer = json_pack("{s:o,s:o,s:o}", "own", answer, "sums",
+                           recorded_points(q->http, latest_s), "gaps",
+                           gap_points(q->http, latest_s));
     }
     request_reply(q, 200, answer);
 }
@@ -268,6 +360,7 @@ static void told(struct request *q, struct peers *p)
     json_t *nodes = json_array();
     json_array_append_new(nodes, own_points(q->http, latest_s));
     json_t *recorded = recorded_points(q->http, latest_s);
+    json_t *gaps = gap_points(q->http, latest_s);
     for (size_t i = 0; i < p->count; i++) {
         json_t *body = p->v[i].body;
         if (p->v[i].ok) { /* version 0.9.0 sends only its own points */
@@ -276,12 +369,15 @@ static void told(struct request *q, struct peers *p)
                                          : json_object_get(body, "own"));
             recorded =
                 history_sum_highest(recorded, json_object_get(body, "sums"));
+            gaps = history_sum_highest(gaps, json_object_get(body, "gaps"));
         }
     }
     uint64_t now_ms = date_of_event(replica_now_ms(q->http->replica));
     json_t *sum = history_sum(nodes, now_ms, latest_s);
     history_sum_correct(sum, nodes, recorded, now_ms);
+    history_sum_remove_gaps(sum, gaps);
     request_reply(q, 200, sum);
+    json_decref(gaps);
     json_decref(recorded);
     json_decref(nodes);
 }

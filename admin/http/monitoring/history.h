@@ -4,6 +4,7 @@
 
 #include "admin/http/core/context.h"
 
+struct gaps;
 struct monitor;
 
 struct history *history_create(void);
@@ -13,6 +14,7 @@ void history_tick(struct http *h);
 struct monitor *history_monitor(struct history *y);
 /* The sums of all nodes, for the times at which this node had a lease. */
 struct monitor *history_cluster_monitor(struct history *y);
+struct gaps *history_gaps(struct history *y);
 
 /* Reads the query parameter `latest`. Returns false after answering 400. */
 bool history_parse_latest(struct request *q, uint64_t *latest_s);

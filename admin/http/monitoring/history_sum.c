@@ -6,7 +6,8 @@
 #define SAMPLE_MS ((int64_t)MONITOR_FINE_S * 1000)
 #define KEPT_S    ((uint64_t)MONITOR_COARSE_S * MONITOR_COARSE_COUNT)
 /* How far another node's range can begin after this node's. */
-#define RANGE_SLACK_MS 1000
+#define RANGE_SLACK_MS  1000
+#define GAP_PERCENT_MAX 10 /* of a point that is shown */
 
 static json_int_t stamp_of(const json_t *row)
 {
@@ -51,14 +52,19 @@ static json_int_t end_of(const json_t *row)
            1000 * json_integer_value(json_object_get(row, "interval"));
 }
 
-static bool has_point(const json_t *rows, const json_t *point)
+bool history_sum_has(const json_t *points, uint64_t stamp_ms)
 {
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        if (stamp_of(json_array_get(rows, i)) == stamp_of(point)) {
+    for (size_t i = 0; i < json_array_size(points); i++) {
+        if (stamp_of(json_array_get(points, i)) == (json_int_t)stamp_ms) {
             return true;
         }
     }
     return false;
+}
+
+static bool has_point(const json_t *rows, const json_t *point)
+{
+    return history_sum_has(rows, (uint64_t)stamp_of(point));
 }
 
 static bool is_complete(const json_t *nodes, const json_t *point)
@@ -176,5 +182,25 @@ void history_sum_correct(json_t *sum, const json_t *nodes,
         end_of(newest) + SAMPLE_MS > (json_int_t)now_ms &&
         !has_point(recorded, newest)) {
         (void)json_array_remove(sum, last);
+    }
+}
+
+void history_sum_remove_gaps(json_t *sum, const json_t *gaps)
+{
+    size_t k = json_array_size(gaps);
+    for (size_t i = json_array_size(sum); i-- > 0;) {
+        const json_t *point = json_array_get(sum, i);
+        json_int_t lost_ms = 0;
+        for (; k > 0; k--) {
+            json_int_t gap = stamp_of(json_array_get(gaps, k - 1));
+            if (gap < stamp_of(point)) {
+                break;
+            }
+            lost_ms += gap < end_of(point) ? SAMPLE_MS : 0;
+        }
+        if (lost_ms * 100 >
+            (end_of(point) - stamp_of(point)) * GAP_PERCENT_MAX) {
+            (void)json_array_remove(sum, i);
+        }
     }
 }

@@ -13,6 +13,9 @@
  * the oldest is left out once it has left a node's range. */
 json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s);
 
+/* Whether one of the points begins at the date `stamp_ms`. */
+bool history_sum_has(const json_t *points, uint64_t stamp_ms);
+
 /* The sum of the nodes' points that begin at the date `stamp_ms`, or NULL if
  * there is none. Returns a new object. */
 json_t *history_sum_at(const json_t *nodes, uint64_t stamp_ms);
@@ -32,5 +35,10 @@ json_t *history_sum_highest(json_t *recorded, const json_t *other);
  * withheld for up to MONITOR_FINE_S until it is recorded. */
 void history_sum_correct(json_t *sum, const json_t *nodes,
                          const json_t *recorded, uint64_t now_ms);
+
+/* Removes the points of which `gaps` cover more than a tenth. So a restart does
+ * not cost a week's chart half an hour. Each gap is a point of MONITOR_FINE_S
+ * that needs only its time_stamp. Both are in the order of time. */
+void history_sum_remove_gaps(json_t *sum, const json_t *gaps);
 
 #endif

@@ -116,6 +116,31 @@ Test(history_sum, the_newest_wide_point_waits_to_be_recorded)
                      "[[0,60,9,20]]");
 }
 
+static void expect_without_gaps(const char *sum, const char *gaps,
+                                const char *expected)
+{
+    json_t *v[] = {points(sum), points(gaps), points(expected)};
+    history_sum_remove_gaps(v[0], v[1]);
+    cr_expect(json_equal(v[0], v[2]), "%s with %s", sum, gaps);
+    for (size_t i = 0; i < 3; i++) {
+        json_decref(v[i]);
+    }
+}
+
+Test(history_sum, a_gap_removes_its_point)
+{
+    expect_without_gaps("[[10,10,9,3], [20,10,6,2], [40,10,9,3]]",
+                        "[[0,0,0,0], [20,0,0,0], [30,0,0,0], [50,0,0,0]]",
+                        "[[10,10,9,3], [40,10,9,3]]");
+}
+
+Test(history_sum, a_wide_point_stays_unless_gaps_cover_more_than_a_tenth)
+{
+    expect_without_gaps("[[0,100,9,3], [100,100,9,3]]",
+                        "[[90,0,0,0], [100,0,0,0], [190,0,0,0]]",
+                        "[[0,100,9,3]]");
+}
+
 Test(history_sum, the_newest_point_waits_for_every_node)
 {
     expect((struct range[]){{170, 190}, {170, 180}, {170, 180}}, 201,
