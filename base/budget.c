@@ -41,6 +41,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static int statm_fd = -1; /* stays open: descriptors may run out later */
 static uint64_t address_limit;
 static uint64_t next_stats_ms;
+static uint64_t stats_resident; /* when the statistics were refreshed */
 static uint64_t settled_ms; /* when usage will have settled, unless it rises */
 
 static _Atomic uint64_t limit; /* 0: not set yet */
@@ -120,10 +121,9 @@ static uint64_t usage_of(const uint64_t *statm, uint64_t dirty,
 
 /* The allocator keeps free pages for a second. The budget does not count them,
  * but the kernel does, so they must not take the process beyond the limit. */
-static void purge_near_limit(const uint64_t *statm, uint64_t dirty)
+static void purge_near_limit(uint64_t resident, uint64_t dirty)
 {
     uint64_t most = atomic_load(&limit);
-    uint64_t resident = saturating_sub(statm[RESIDENT], statm[SHARED]);
     if (resident >= percent(most, PURGE_PERCENT) &&
         dirty > percent(most, PURGE_MIN_PERCENT)) {
         (void)mallctl("arena.4096.purge", NULL, NULL, NULL, 0);
@@ -142,6 +142,14 @@ static uint64_t without_holes(uint64_t usage)
     return saturating_sub(usage, min_u64(holes, credit_max));
 }
 
+/* Free pages that were never touched are not resident, so the deductions can
+ * exceed what is there. This floor is too low to change the verdict. */
+static uint64_t least_usage(uint64_t resident)
+{
+    return min_u64(min_u64(resident, allocator_stat("stats.allocated")),
+                   atomic_load(&limit) / 2);
+}
+
 static uint64_t measure(void)
 {
     char text[160] = {0};
@@ -154,16 +162,23 @@ static uint64_t measure(void)
     for (size_t i = 0; i < FIELDS; i++) {
         statm[i] = strtoull(at, &at, 10) * page_size();
     }
+    uint64_t resident = saturating_sub(statm[RESIDENT], statm[SHARED]);
     /* Far from the limit, older statistics cannot change the verdict. */
     if (usage_of(statm, 0, 0) >= atomic_load(&limit) / 2 ||
         coarse_ms() >= next_stats_ms) {
         refresh_allocator_stats();
+        stats_resident = resident;
     }
     /* Arena 4096 is MALLCTL_ARENAS_ALL. */
     uint64_t dirty = allocator_stat("stats.arenas.4096.pdirty") * page_size();
-    uint64_t retained = allocator_stat("stats.retained");
-    purge_near_limit(statm, dirty);
-    return without_holes(usage_of(statm, dirty, retained));
+    /* Older statistics still list the free pages that were returned since. */
+    uint64_t returned =
+        min_u64(dirty, saturating_sub(stats_resident, resident));
+    dirty -= returned;
+    uint64_t retained = allocator_stat("stats.retained") + returned;
+    purge_near_limit(resident, dirty);
+    return max_u64(without_holes(usage_of(statm, dirty, retained)),
+                   least_usage(resident));
 }
 
 static void sample_locked(void)

@@ -1,4 +1,4 @@
-/* The budget with jemalloc, when freed memory lies between live objects. */
+/* The budget with jemalloc, which keeps freed memory for a while. */
 #include "base/budget.h"
 
 #include "base/log.h"
@@ -55,6 +55,44 @@ static void free_every_second(void)
         mem_free(objects[i]);
         objects[i] = NULL;
     }
+}
+
+typedef int mallctl_fn(const char *name, void *old_value, size_t *old_size,
+                       void *new_value, size_t new_size);
+
+/* Leaves half of LIMIT in free pages, and takes a sample. */
+static void free_many_pages(bool touched)
+{
+    enum { BLOCK = 1 << 20 };
+    for (size_t i = 0; i < LIMIT / 2 / BLOCK; i++) {
+        objects[i] = memset(mem_alloc(BLOCK), 1, touched ? BLOCK : 1);
+    }
+    for (size_t i = 0; i < LIMIT / 2 / BLOCK; i++) {
+        mem_free(objects[i]);
+    }
+    budget_set_limit(8 * LIMIT);
+}
+
+Test(budget_holes, returned_pages_are_not_deducted_twice)
+{
+    mallctl_fn *control = NULL;
+    *(void **)&control = dlsym(RTLD_DEFAULT, "mallctl");
+    if (control == NULL) {
+        SKIP_TEST("the sanitizers replace jemalloc");
+    }
+    free_many_pages(true);
+    uint64_t before = budget_used();
+    cr_assert_eq(control("arena.4096.purge", NULL, NULL, NULL, 0), 0);
+    budget_set_limit(8 * LIMIT);
+    cr_assert_gt(budget_used(), before / 10 * 9);
+}
+
+Test(budget_holes, untouched_free_pages_do_not_hide_live_objects)
+{
+    void *live = memset(mem_alloc(LIMIT / 32), 1, LIMIT / 32);
+    free_many_pages(false);
+    cr_assert_geq(budget_used(), LIMIT / 32);
+    mem_free(live);
 }
 
 Test(budget_holes, a_scattered_deletion_makes_room_each_time)

@@ -10,7 +10,7 @@ function usage(used, limit) {
   return limit > 0 ? meter(used / limit, t("usage", {used: bytes(used), limit: bytes(limit)})) : bytes(used);
 }
 
-/** The budget's figure is an estimate, which can be 0 after much memory was freed. */
+/** A node of version 0.9.0 can report 0 for the budget's figure after much memory was freed. */
 export const memoryUsed = (node) => node.memory_budget_used || node.memory_used;
 
 export const memoryUsage = (node) => usage(memoryUsed(node), node.memory_budget);
