@@ -115,6 +115,13 @@ bool database_is_used(void)
     return atomic_load(&instances) > 0;
 }
 
+size_t database_count_rules(void)
+{
+    return database_count(DATABASE_RULES_OF_USERS) +
+           database_count(DATABASE_RULES_OF_CLIENTS) +
+           database_count(DATABASE_RULES_OF_ALL);
+}
+
 const char *database_why_unenforced(bool rules)
 {
     if (!database_is_used()) {

@@ -47,6 +47,7 @@ bool database_note(enum database_kind kind, struct bytes name,
 bool database_has(enum database_kind kind, struct bytes name);
 bool database_is_superuser(struct bytes username);
 size_t database_count(enum database_kind kind);
+size_t database_count_rules(void); /* the lists of all three kinds */
 /* The number of lists for which rights_has_inactive_deny() holds. Appends the
  * setting's name of one of them. */
 size_t database_inactive_denies(struct buf *setting);

@@ -41,6 +41,14 @@ class DefinitionsTest(unittest.TestCase):
         self.assertNotIn("hunter", done.stdout + done.stderr)
         return done.stderr if code == 1 else done.stdout
 
+    def test_an_export_warns_of_unenforced_rules_only_if_there_are_some(self):
+        self.assertEqual(ctl(self.node, "definitions", "export").stderr, "")
+        for path in "authentication/password_based:built_in_database", \
+                "authorization/sources/built_in_database":
+            self.assertEqual(self.node.api(f"/api/v5/{path}/status")[1]["status"], "disconnected")
+        self.run_file({"rules": {"all": RULES}}, "apply")
+        self.assertIn("not enforced", ctl(self.node, "definitions", "export").stderr)
+
     def test_apply_repeat_and_prune(self):
         empty = export(self.node)
         self.assertIn("+ grace_s: 60", self.run_file(self.file, "diff", code=5))

@@ -114,9 +114,10 @@ void api_authenticator_configure(struct request *q)
 /* ---- status */
 
 /* Consumes `metrics`. */
-static void reply_status(struct request *q, json_t *metrics)
+static void reply_status(struct request *q, bool rules, json_t *metrics)
 {
-    const char *status = q->unenforced == NULL ? "connected" : "disconnected";
+    const char *status =
+        database_why_unenforced(rules) == NULL ? "connected" : "disconnected";
     json_t *node = node_name_json(q->http, http_self(q->http));
     request_reply(q, 200,
                   json_pack("{s:s,s:[{s:O,s:s}],s:O,s:[{s:O,s:O}],s:[]}",
@@ -140,8 +141,9 @@ static json_t *outcomes(const char *good, enum counter good_count,
 void api_authenticator_status(struct request *q)
 {
     if (authenticator_check_id(q)) {
-        reply_status(q, outcomes("success", COUNTER_AUTHENTICATION_SUCCESS,
-                                 "failed", COUNTER_AUTHENTICATION_FAILURE));
+        reply_status(q, false,
+                     outcomes("success", COUNTER_AUTHENTICATION_SUCCESS,
+                              "failed", COUNTER_AUTHENTICATION_FAILURE));
     }
 }
 
@@ -178,6 +180,7 @@ void api_source_configure(struct request *q)
 
 void api_source_status(struct request *q)
 {
-    reply_status(q, outcomes("allow", COUNTER_AUTHORIZATION_ALLOW, "deny",
-                             COUNTER_AUTHORIZATION_DENY));
+    reply_status(q, true,
+                 outcomes("allow", COUNTER_AUTHORIZATION_ALLOW, "deny",
+                          COUNTER_AUTHORIZATION_DENY));
 }

@@ -196,6 +196,17 @@ static void with_members(struct request *q)
     q->route->handler(q);
 }
 
+/* A read warns only if something is stored that could be enforced. */
+static void warn_of_unenforced(struct request *q)
+{
+    bool rules = strstr(q->route->pattern, "/authorization/") != NULL;
+    size_t stored =
+        rules ? database_count_rules() : database_count(DATABASE_USERS);
+    if (q->method != HTTP_GET || stored > 0) {
+        request_warn_unenforced(q, database_why_unenforced(rules));
+    }
+}
+
 static void dispatch(struct request *q)
 {
     const json_t *operation = operation_of(q);
@@ -205,8 +216,7 @@ static void dispatch(struct request *q)
     }
     const struct route *route = q->route;
     if ((route->flags & ROUTE_DATABASE) != 0) {
-        bool rules = strstr(route->pattern, "/authorization/") != NULL;
-        request_warn_unenforced(q, database_why_unenforced(rules));
+        warn_of_unenforced(q);
     }
     if ((route->flags & ROUTE_LEADER) != 0) {
         nodes_refresh(q, to_leader);

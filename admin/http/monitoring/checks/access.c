@@ -76,9 +76,7 @@ static void check_authentication(struct access_checks *c, struct findings *out)
 /* Each node checks itself, because each has its own configuration file. */
 static void check_database(struct findings *out)
 {
-    size_t rules = database_count(DATABASE_RULES_OF_USERS) +
-                   database_count(DATABASE_RULES_OF_CLIENTS) +
-                   database_count(DATABASE_RULES_OF_ALL);
+    size_t rules = database_count_rules();
     const char *cause = database_why_unenforced(rules > 0);
     if (cause != NULL && rules + database_count(DATABASE_USERS) > 0) {
         findings_add_error(out, NO_TENANT, ALARM_UNENFORCED,
