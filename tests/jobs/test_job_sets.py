@@ -595,9 +595,36 @@ class LookupTest(SetCase):
         self.assertEqual([self.job(key).state for key in "abc"], ["running", "dropped", "waiting"])
         self.assertEqual(self.job("b").reason, "replaced")
 
+    def test_listed_jobs_name_their_set_in_memory_and_on_disk(self):
+        self.declare(prefetch=1, max_inflight=1)
+        self.fill(5 * HEAD)
+        self.put("b", "alone")
+        self.worker().message(ack=False)
+        jobs = [job for rows in ("/inflight", "/messages?limit=1000")
+                for job in self.get(self.path + rows)["data"]]
+        self.assertEqual([job.get("job_set_name") for job in jobs], 5 * HEAD * [self.name] + [None])
+        self.assertEqual({job["job_set"]["unfinished"] for job in jobs[:-1]}, {5 * HEAD})
+
+    def test_a_payment_is_found_by_its_time_out_in_memory_and_on_disk(self):
+        self.declare()
+        for number in range(5 * HEAD):
+            step(self.producer, f"$delayed/1h;id={self.name}-{number}/{self.done}", "close")
+            step(self.producer, f"{self.topic}/{number}", dedup_id=f"{self.name}-{number}",
+                 delayed_cancel=f"{self.name}-{number}")
+        for number in 0, 5 * HEAD - 1:
+            records = wait_until(
+                lambda n=number: self.get(f"/history?delayed_id={self.name}-{n}")["data"],
+                PATIENCE_S, "its history")
+            job = self.get(f"{self.path}/job?settles={records[0]['timer_id']}")
+            self.assertEqual((job["state"], job["topic"]), ("waiting", f"{self.topic}/{number}"))
+        self.assertEqual(self.get(self.path + "/job?settles=" + 16 * "f")["state"], "unknown")
+
     def test_bad_requests(self):
         self.call(404, "GET", self.path + "/job?id=1")
+        self.call(404, "GET", self.path + "/job?settles=1")
         self.declare()
+        for query in "settles=", "settles=0", "settles=order", "settles=1&id=1":
+            self.call(400, "GET", f"{self.path}/job?{query}")
         self.call(400, "GET", self.path + "/job")
         self.call(400, "GET", self.path + "/job?id=" + "k" * 129)
         self.assertFalse(self.job("1").history)

@@ -8,6 +8,7 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/listed_message.h"
+#include "admin/http/messages/listed_set.h"
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
@@ -116,19 +117,6 @@ static json_t *owner_json(struct delayed_owner owner)
     return value;
 }
 
-static json_t *counts_json(const struct job_set_counts *counts)
-{
-    json_t *o = json_object();
-    set(o, "state", json_string(job_set_state_name(counts->state)));
-    set(o, "size", json_uint(counts->size));
-    set(o, "added", json_uint(counts->added));
-    set(o, "done", json_uint(counts->done));
-    set(o, "failed", json_uint(counts->failed));
-    set(o, "cancelled", json_uint(counts->cancelled));
-    set(o, "unfinished", json_uint(counts->unfinished));
-    return o;
-}
-
 static json_t *row_json(struct http *h, const struct delayed_row *row,
                         uint64_t now_ms)
 {
@@ -153,7 +141,7 @@ static json_t *row_json(struct http *h, const struct delayed_row *row,
     set(o, "delayed_until", json_time(row->until_ms));
     set(o, "payload_size", json_uint(row->payload_size));
     if (row->is_set) {
-        set(o, "job_set", counts_json(&row->counts));
+        set(o, "job_set", listed_set_counts_json(&row->counts));
     }
     return o;
 }
@@ -355,7 +343,7 @@ static void named_done(struct request *q, struct job *j)
             set(o, "payload_encoding", json_string("base64"));
         }
     }
-    json_t *counts = d->was_set ? counts_json(&d->counts) : NULL;
+    json_t *counts = d->was_set ? listed_set_counts_json(&d->counts) : NULL;
     d->then(q, o, (struct delayed_end){d->state, counts});
     json_decref(counts);
 }

@@ -7,6 +7,7 @@
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/listed_message.h"
+#include "admin/http/messages/listed_set.h"
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"
 #include "broker/state/ground/groups/failures.h"
@@ -81,6 +82,7 @@ static void add_row(struct inflight_listing *l, struct replica *replica,
                 now_ms > e->assigned_ms ? now_ms - e->assigned_ms : 0);
     buf_add_u16(&l->rows, e->deliveries);
     buf_add_blob(&l->rows, groups_last_error(e));
+    listed_set_put(&l->rows, replica_machine(replica), e->marks.set);
     l->count++;
 }
 
@@ -138,6 +140,7 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
     json_object_set_new(o, "age", json_uint(reader_u64(in) / 1000));
     json_object_set_new(o, "attempt", json_uint(reader_u16(in)));
     listed_message_set_error(o, reader_blob(in));
+    listed_set_read(o, in);
     return o;
 }
 

@@ -1,5 +1,5 @@
 /* GET /shared_groups/{subscription}/job: the state of one job, by its
- * deduplication key or its job id.
+ * deduplication key or its job id, or of a payment by its time-out.
  *
  * No index has the jobs of a backlog, because it would cost memory for each. So
  * this reads the queue, in the direction in which jobs move: memory, the lanes,
@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/history.h"
 #include "broker/state/ground/groups/failures.h"
@@ -49,6 +50,7 @@ struct lookup {
     struct job job;
     struct bytes name, id; /* point into the request */
     uint64_t job_id;       /* `id` as a number, or 0 */
+    uint64_t settles;      /* a time-out's id, instead of `id`; or 0 */
     uint64_t until_ms;     /* boot time */
 
     enum phase phase;
@@ -88,13 +90,23 @@ static void keep(struct lookup *l, struct finding found)
     l->found = found;
 }
 
+static bool is_wanted(const struct lookup *l,
+                      const struct message_parts *message,
+                      const struct finding *found)
+{
+    if (l->settles != 0) {
+        return step_tag_decode(message->step_tag).id == l->settles;
+    }
+    return bytes_equal(found->key, l->id) ||
+           (l->job_id != 0 && found->job_id == l->job_id);
+}
+
 /* Ends the search if this is the job. */
 static bool offer(struct lookup *l, const struct message_parts *message,
                   struct finding found)
 {
     found.key = step_key_of(message->properties);
-    if (!bytes_equal(found.key, l->id) &&
-        (l->job_id == 0 || found.job_id != l->job_id)) {
+    if (!is_wanted(l, message, &found)) {
         return false;
     }
     if (found.state == NULL) {
@@ -216,7 +228,8 @@ static bool seek_lane(struct lookup *l, const struct group *g)
 
 static void begin_history(struct lookup *l)
 {
-    l->phase = PHASE_HISTORY_BY_KEY;
+    /* GET /history has the payments that have ended. */
+    l->phase = l->settles != 0 ? PHASE_DONE : PHASE_HISTORY_BY_KEY;
     l->until_ms = clock_boot_ms() + HISTORY_MS;
 }
 
@@ -317,7 +330,7 @@ static void lookup_run(void *owner, struct job *j)
     if (g == NULL && l->phase < PHASE_HISTORY_BY_KEY) {
         begin_history(l);
     }
-    if (l->phase >= PHASE_HISTORY_BY_KEY) {
+    if (l->phase == PHASE_HISTORY_BY_KEY || l->phase == PHASE_HISTORY_BY_ID) {
         search_history(l);
         return;
     }
@@ -404,7 +417,15 @@ void api_jobs_look_up(struct request *q)
     if (!group_name_parse(q, &l.name)) {
         return;
     }
-    if (l.id.len == 0 || l.id.len > STEP_KEY_MAX) {
+    struct bytes settles = query_get(&q->query, "settles");
+    if (settles.p != NULL &&
+        (l.id.p != NULL || !text_hex(settles, &l.settles) || l.settles == 0)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "settles must be the timer_id of a history record, and "
+                      "cannot be combined with id");
+        return;
+    }
+    if (l.settles == 0 && (l.id.len == 0 || l.id.len > STEP_KEY_MAX)) {
         request_error(q, 400, "BAD_REQUEST",
                       "id must be a deduplication key of 1 to %u bytes, or the "
                       "user property job-id of a delivery",

@@ -6,6 +6,7 @@
 #include "admin/http/core/list_reply.h"
 #include "admin/http/messages/letter_filter.h"
 #include "admin/http/messages/listed_message.h"
+#include "admin/http/messages/listed_set.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"
@@ -86,6 +87,7 @@ static void add_stored_attempts(struct peek *p, const struct lane_item *item)
     }
     add_attempts(p, job.id, job.due_ms,
                  groups_history_attempts(machine_groups(m), job.history));
+    listed_set_put(&p->rows, m, item->record.marks.set);
 }
 
 static bool add_record(void *ctx, const struct lane_item *item)
@@ -144,6 +146,7 @@ static void add_entries(struct peek *p, const struct ordered *entries)
         add_attempts(
             p, e->row.key, groups_is_in_backoff(e) ? e->assigned_ms : 0,
             (struct group_attempts){e->deliveries, groups_last_error(e)});
+        listed_set_put(&p->rows, replica_machine(p->replica), e->marks.set);
     }
 }
 
@@ -278,6 +281,9 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
         set(o, "deliveries", json_uint(reader_u16(in)));
     }
     listed_message_set_error(o, reader_blob(in));
+    if (!p->letters) {
+        listed_set_read(o, in);
+    }
     return o;
 }
 
