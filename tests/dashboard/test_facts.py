@@ -21,7 +21,7 @@ window.answer = (url) => {
   })));
 };
 """
-# A node reports this for some seconds after it has freed much memory.
+# A node of version 0.9.0 reports this for some seconds after it has freed much memory.
 NO_COUNTED_MEMORY = """
 window.answer = async (url, options, send) => url.endsWith("/nodes") ? Response.json(
   (await (await send()).json()).map((n) => ({...n, memory_budget_used: 0, memory_used: 7 << 20}))
@@ -89,6 +89,16 @@ class FactsTest(BusyCase):
         self.go("groups/%24share%2Fplain%2Ft")
         self.expect(".keywords code", ["strategy=round_robin"])
 
+    def test_a_queue_says_since_when_it_counts(self):
+        worker = self.worker("counted")
+        self.publish("counted")
+        worker.message()
+        self.go("groups/%24queue%2Fcounted")
+        for name, count in ("Delivered", 1), ("Redelivered", 0), ("Dropped", 0):
+            self.expect(f"[data-key={name}] dd", [f"{count} since this node started"])
+        self.wait("p", "Deliveries are counted since this node started")
+        self.look("counted")
+
     def test_a_long_chart_ends_with_the_latest_samples(self):
         self.api(group("$queue/steady"), "PUT", {"declared": True})
         self.browser.run(STEADY_QUEUE)
@@ -129,6 +139,25 @@ class FactsTest(BusyCase):
         self.look("lookup")
         self.click("dialog a", "dead letters")
         self.wait("td button", "Replay")
+
+    def test_a_phone_s_first_screen_has_a_dead_letter_and_the_filters_in_use(self):
+        def labels():
+            return self.browser.run("return [...document.querySelectorAll('.search label')]"
+                                    ".filter((e) => e.checkVisibility()).map((e) => e.textContent)")
+
+        self.make_letters("pocket", 1)
+        self.go("letters/%24queue%2Fpocket?reason=max_age")
+        every = labels()
+        self.assertEqual(len(every), 7)
+        self.look("filters")
+        self.browser.size(*PHONE)
+        self.assertEqual(labels(), [every[0], "Reason"])
+        self.assertTrue(self.browser.run(
+            "return arguments[0].getBoundingClientRect().bottom + scrollY < innerHeight",
+            self.wait("td code", "pocket")))
+        self.click(".search button", "More filters")
+        self.assertEqual(labels(), every)
+        self.inspect("filters-unfolded")
 
     # ---- an order's story
 
@@ -172,6 +201,17 @@ class FactsTest(BusyCase):
                 with self.subTest(order=order, id=shown):
                     self.story(shown, verdict)
                     self.wait(".verdict small", order)
+
+    def test_a_waiting_payment_shows_its_topic_and_queue(self):
+        for topic in "unrelated", "unshipped/+":
+            self.api(group("$queue/" + topic), "PUT", {"declared": True})
+        self.publish("unrelated")
+        for order in "waits-1", "waits-2":
+            self.schedule(order)
+            self.pay(order, "unshipped/" + order)
+        self.story("waits-2", "Paid at")
+        self.expect(".payment", ["The payment went to unshipped/waits-2 → $queue/unshipped/+"])
+        self.look("waiting-payment")
 
     def test_the_link_opens_only_that_order_s_letter(self):
         worker = self.worker("failing")
@@ -229,6 +269,20 @@ class FactsTest(BusyCase):
         self.click("dialog [type=submit]")
         self.click("dialog:nth-of-type(2) [type=submit]")
         self.story("late", "The job set reached its deadline with unfinished jobs.")
+
+    def test_a_queue_shows_the_sets_of_its_jobs(self):
+        self.open_set("photos")
+        self.publish("photos")
+        self.api(group("$queue/photos"), "PUT",
+                 {"declared": True, "prefetch": 1, "max_inflight": 1})
+        worker = self.connect("developer", version=5)
+        worker.subscribe("$queue/photos", 1)
+        worker.message(ack=False)
+        self.go("groups/%24queue%2Fphotos")
+        self.expect("td .set", 2 * ["Job set photos 0 of 2 jobs"])
+        self.look("queue-with-set")
+        self.click("td .set a")
+        self.wait(".verdict", "0 of the set's 2 jobs have ended")
 
     def test_deleting_a_job_set_announces_that_its_jobs_are_deleted(self):
         self.open_set("unwanted")

@@ -1,8 +1,8 @@
 // Table columns for the stored messages that the API lists with their payloads.
 import {h} from "./dom.js";
-import {bytes, when} from "./format.js";
+import {bytes, number, when} from "./format.js";
 import {t} from "./text.js";
-import {code, dialog, facts, fromBase64, payloadLine, payloadView} from "./ui.js";
+import {badge, code, dialog, facts, fromBase64, link, payloadLine, payloadView} from "./ui.js";
 
 export const MSGID = /^([0-9a-f]{16}){1,2}$/i;
 
@@ -40,6 +40,16 @@ export function idLine({job_id: job, id, msgid}) {
   return [job && h("small", {}, t("jobs.id"), " ", job), shown && h("small", {}, t("id"), " ", shown)];
 }
 
+/** @param {{state: string, size: number, unfinished: number, failed: number}} set */
+export const progressOf = ({state, size, unfinished, failed}) => [
+  badge(t("jobset.progress", {ended: number(size - unfinished), size: number(size)}), "blue"),
+  state === "cancelled" && [" ", badge(t("jobset.cancelled"))],
+  failed > 0 && [" ", badge(t("jobset.failed", {n: number(failed)}), "bad")],
+];
+
+const setLine = ({job_set_name: name, job_set: set}) =>
+  set && h("small", {class: "set"}, t("jobset"), " ", link(`history/${encodeURIComponent(name)}`, name), " ", progressOf(set));
+
 /**
  * The topic opens a dialog with the payload.
  * @param {Actions} [actions]
@@ -50,6 +60,7 @@ export const topicColumn = (actions) => ({
   show: (message) => [
     h("button", {type: "button", class: "text", onclick: () => openMessage(message, actions)}, code(message.topic)),
     idLine(message),
+    setLine(message),
   ],
 });
 

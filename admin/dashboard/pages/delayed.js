@@ -2,7 +2,7 @@ import {parameter, setParameter} from "../lib/address.js";
 import * as api from "../lib/api.js";
 import {h, patch, setText} from "../lib/dom.js";
 import {dayAndTime, duration, number} from "../lib/format.js";
-import {idLine, payloadColumn} from "../lib/messages.js";
+import {idLine, payloadColumn, progressOf} from "../lib/messages.js";
 import {ownTenant} from "../lib/permissions.js";
 import {exactFirst, readPage, sparingly, topicFilter} from "../lib/search.js";
 import {t} from "../lib/text.js";
@@ -49,12 +49,6 @@ const pinOf = (m) => ({
 });
 
 /* ---- the list */
-
-const progressOf = ({state, size, unfinished, failed}) => [
-  badge(t("jobset.progress", {ended: number(size - unfinished), size: number(size)}), "blue"),
-  state === "cancelled" && [" ", badge(t("jobset.cancelled"))],
-  failed > 0 && [" ", badge(t("jobset.failed", {n: number(failed)}), "bad")],
-];
 
 /** The options of its table. */
 function messageList(refresh) {

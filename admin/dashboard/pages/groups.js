@@ -75,6 +75,9 @@ const lettersOf = (g) => link(`letters/${encodeURIComponent(g.subscription)}`, n
 /** Only its policy or its dead letters exist. */
 const absentFacts = (g) => facts([[t("state"), t("groups.absent")], [t("groups.dead"), lettersOf(g)]]);
 
+/** These counters are neither stored nor replicated. */
+const sinceStart = (n) => t("groups.since_start", {count: number(n)});
+
 const groupFacts = (g) => facts([
   [t("state"), groupState(g)],
   [t("type"), g.ending ? undefined : kindBadges(g)],
@@ -88,10 +91,10 @@ const groupFacts = (g) => facts([
   [t("groups.retrying"), g.retrying > 0 ? number(g.retrying) : undefined],
   [t("groups.oldest"), g.unfinished > 0 ? duration(g.oldest_age * 1000) : undefined],
   [t("inflight"), g.durable || g.unfinished > 0 ? number(g.inflight) : undefined],
-  [t("groups.delivered"), g.durable ? number(g.delivered) : undefined],
-  [t("groups.redelivered"), g.durable ? number(g.redelivered) : undefined],
+  [t("groups.delivered"), g.durable ? sinceStart(g.delivered) : undefined],
+  [t("groups.redelivered"), g.durable ? sinceStart(g.redelivered) : undefined],
   [t("groups.dead"), lettersOf(g)],
-  [t("history.dropped"), g.durable ? number(Object.values(g.dropped).reduce((a, b) => a + b, 0)) : undefined],
+  [t("history.dropped"), g.durable ? sinceStart(Object.values(g.dropped).reduce((a, b) => a + b, 0)) : undefined],
 ]);
 
 /** The blocked and the largest keys. It is hidden while the group has none. */
@@ -153,6 +156,7 @@ function groupPage(page, subscription) {
   const about = h("div");
   const policy = h("div");
   const omitted = h("p");
+  const counted = h("p", {class: "quiet", hidden: true}, t("groups.members.since_start"));
   let group;
   const rows = localTable({
     name: "consumers",
@@ -230,6 +234,7 @@ function groupPage(page, subscription) {
     patch(about, [group.policy ? groupFacts(group) : absentFacts(group), notes.map((text) => text && h("p", {class: "remedy"}, text))]);
     patch(policy, effectivePolicy(group.policy ?? group.setting ?? {}, group.durable === false));
     rows.update((group.members ?? []).map((m) => ({...m, most})));
+    counted.hidden = !group.members?.some((m) => m.delivered !== null);
     omitted.hidden = !group.members_omitted;
     patch(omitted, t("groups.omitted", {count: number(group.members_omitted ?? 0)}));
     pause.hidden = !mayUse || !group.durable || group.paused;
@@ -258,7 +263,7 @@ function groupPage(page, subscription) {
   ]);
   page.root.append(
     section("", about), section(t("policy.effective"), policy), charts.element,
-    section(t("groups.members"), h("div", {}, omitted, rows.element)),
+    section(t("groups.members"), h("div", {}, omitted, counted, rows.element)),
     heldPanel, keys.element, queuePanel);
   page.every(2, refresh);
   page.every(5, charts.refresh);

@@ -3,6 +3,7 @@ import * as api from "../lib/api.js";
 import {h, patch} from "../lib/dom.js";
 import {duration, number, when} from "../lib/format.js";
 import {MSGID} from "../lib/messages.js";
+import {paymentFinder} from "../lib/payment.js";
 import {LIMIT_MAX, readPage, sparingly} from "../lib/search.js";
 import {outcomeOf, ownerOf, readVerdicts} from "../lib/story.js";
 import {t, textOr} from "../lib/text.js";
@@ -52,7 +53,11 @@ function details(record) {
 
 const letterPage = ({group, msgid}) => `letters/${encodeURIComponent(group)}${api.query({id: msgid})}`;
 
-function event(record, previous) {
+const paymentLine = ({topic, subscription}) => h(
+  "p", {class: "payment"}, t("history.payment"), " ", code(topic),
+  " → ", link(`groups/${encodeURIComponent(subscription)}`, code(subscription)));
+
+function event(record, previous, payment) {
   const {group, ended_at: ended} = record;
   const outcome = eventOf(record);
   // Green is for the good end, and the job of a fired time-out closes an order.
@@ -65,6 +70,7 @@ function event(record, previous) {
     h("div", {}, badge(textOr(`history.${outcome}`, outcome), colour), " ", record.topic && code(record.topic),
       group && [" → ", link(groupPage, code(group))],
       outcome === "dead_letter" && record.msgid && [" · ", link(letterPage(record), t("history.letter"))],
+      outcome === "settled" && payment && paymentLine(payment),
       h("p", {}, details(record).join(" · ")), record.msgid && h("small", {}, code(record.msgid))));
 }
 
@@ -98,6 +104,8 @@ const verdictLine = (name, {owner, colour, text}, several) => h(
 function follow(page, text, results) {
   let filter;
   let limit = PAGE_SIZE;
+  const payments = new Map();
+  const findPayment = paymentFinder(payments, page.signal);
   async function refresh() {
     const found = filter ?? await resolve(text, page.signal);
     const records = found ? await read(found, limit, page.signal) : {data: [], meta: {}};
@@ -107,13 +115,15 @@ function follow(page, text, results) {
       limit = Math.min(limit * 4, LIMIT_MAX);
       return refresh();
     });
+    const events = records.data.map((r, i, all) => event(r, all[i - 1], payments.get(r.timer_id)));
     keep(found);
     patch(
       results,
       verdicts.map((verdict) => verdictLine(name, verdict, verdicts.length > 1)),
-      found ? h("ol", {class: "events", "aria-label": t("menu.history")}, records.data.map((r, i, all) => event(r, all[i - 1]))) :
+      found ? h("ol", {class: "events", "aria-label": t("menu.history")}, events) :
               empty(t(verdicts.length > 0 ? "history.unrecorded" : "history.none", {name: text})),
       records.meta.hasnext && (limit < LIMIT_MAX ? button(t("history.more"), more) : empty(t("history.cut", {n: number(limit)}))));
+    if (await findPayment(records.data)) await refresh();
   }
   const keep = (found) => filter = found;
   const search = sparingly(refresh);  // it may read all payments

@@ -71,10 +71,20 @@ function searchForm(changed) {
     gte_dead_at: time(from, 0),
     lte_dead_at: time(to, 59999),  // the whole minute
   });
-  const element = h("div", {class: "search", role: "search"},
-    field(t("sinks.filter"), topic), field(t("letters.error"), error),
+  const others = [
+    field(t("letters.error"), error),
     field(t("letters.name"), name), field(t("letters.reason"), reason),
-    field(t("letters.from"), from), field(t("letters.to"), to), field(t("id"), id));
+    field(t("letters.from"), from), field(t("letters.to"), to), field(t("id"), id),
+  ];
+  // Only a narrow screen folds them. A filter that is in use always stays visible.
+  const toggle = h("button", {type: "button", class: "quiet fold", onclick: () => unfold(toggle.ariaExpanded !== "true")});
+  function unfold(open) {
+    toggle.ariaExpanded = String(open);
+    setText(toggle, t(open ? "letters.filters.fewer" : "letters.filters.more"));
+    for (const one of others) one.classList.toggle("folded", !open && one.querySelector("input, select").value === "");
+  }
+  unfold(false);
+  const element = h("div", {class: "search", role: "search"}, field(t("sinks.filter"), topic), toggle, others);
   return {element, values, isUsed: () => Object.values(values()).some(Boolean)};
 }
 
