@@ -107,6 +107,34 @@ class ActionsTest(BusyCase):
         jobs = self.api(group("$queue/purged") + "/messages?payload=plain&limit=1")
         self.assertEqual((jobs["meta"]["count"], jobs["data"][0]["payload"]), (500, "later"))
 
+    def ask_purge(self, name, question, **policy):
+        self.api(group("$queue/" + name), "PUT", {"declared": True, **policy})
+        self.publish(name, 10)
+        self.go("groups/%24queue%2F" + name)
+        self.click(".top button", "Purge queue")
+        self.wait("dialog", question)
+
+    def test_a_purge_empties_a_full_queue_that_keeps_refusing_jobs(self):
+        self.ask_purge("full", "10 waiting jobs", max_messages=10)
+        self.node.api("/api/v5/publish/bulk", "POST",
+                      [{"topic": "full", "payload": "refused", "qos": 1}] * 20)
+        self.submit()
+        self.assertEqual(self.api(group("$queue/full"))["depth"], 0)
+
+    def test_a_purge_keeps_later_jobs_if_the_announced_ones_have_become_dead_letters(self):
+        self.ask_purge("aged", "10 waiting jobs")
+        self.api(group("$queue/aged"), "PUT", {"max_age_s": 1, "on_max_age": "dead_letter"})
+        wait_until(lambda: self.letters("aged") == 10, SECONDS, "the dead letters")
+        self.api(group("$queue/aged"), "PUT", {"declared": True})
+        self.publish("aged", 7)
+        self.submit()
+        self.assertEqual(self.api(group("$queue/aged"))["depth"], 7)
+
+    def test_a_purge_that_cannot_keep_later_jobs_says_so(self):
+        self.ask_purge("latest", "any that arrive until you confirm", latest_only=True)
+        self.submit()
+        self.assertEqual(self.api(group("$queue/latest"))["depth"], 0)
+
     def test_delete_all_spares_a_letter_that_came_after_the_question(self):
         self.make_letters("spared", 2)
         self.go("letters/%24queue%2Fspared")

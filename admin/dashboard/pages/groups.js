@@ -32,17 +32,14 @@ function listPage(page) {
 
 /* ---- one group */
 
-/** The jobs that have left the backlog since the group began. */
-const departures = (g) => g.delivered - g.redelivered + Object.values(g.dropped).reduce((a, b) => a + b, 0);
-
-/** Purges only the jobs that the question counts, also if it is confirmed twice. They are the oldest. */
+/** With the queue's mark, it purges only the jobs that the question counts, also if it is confirmed twice. */
 const drain = (subscription, done) => attempt(async () => {
-  const asked = await api.get(pathOf(subscription));
-  if (!asked.depth) return say(t("jobs.waiting.none"));
-  confirm(t("drain"), t("drain.ask", {n: asked.depth, subscription}), t("drain"), () => attempt(async () => {
-    const gone = Math.max(0, departures(await api.get(pathOf(subscription))) - departures(asked));
-    await api.post(`${pathOf(subscription)}/drain?max_messages=${Math.max(0, asked.depth - gone)}`, {});
-  }, t("drain.done", {subscription})).then(done));
+  const {depth: n, purge_mark: until} = await api.get(pathOf(subscription));
+  if (!n) return say(t("jobs.waiting.none"));
+  const path = `${pathOf(subscription)}/drain${api.query(until ? {until, max_messages: n} : {})}`;
+  confirm(
+    t("drain"), t(until ? "drain.ask" : "drain.ask.all", {n, subscription}), t("drain"),
+    () => attempt(() => api.post(path, {}), t("drain.done", {subscription})).then(done));
 });
 
 /** Sends a retry or a deletion, and reports how many messages it has reached. */

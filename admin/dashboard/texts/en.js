@@ -775,6 +775,7 @@ export default {
   "on_max_age.dead_letter": "Dead letter",
   "drain": "Purge queue",
   "drain.ask": "{n} waiting {n:job|jobs} of {subscription} will be deleted. Jobs that arrive later are kept. This cannot be undone.",
+  "drain.ask.all": "{n} waiting {n:job|jobs} of {subscription} will be deleted, and any that arrive until you confirm. This cannot be undone.",
   "drain.done": "{subscription} was purged",
   "menu.bridges": "Bridges",
   "bridges.about": "A bridge forwards messages to and from another MQTT broker. The configuration files define bridges, and the leader runs them.",

@@ -775,6 +775,7 @@ export default {
   "on_max_age.dead_letter": "转为死信",
   "drain": "清空队列",
   "drain.ask": "将删除 {subscription} 中排队的 {n} 个任务，之后到达的任务会保留。此操作无法撤销。",
+  "drain.ask.all": "将删除 {subscription} 中排队的 {n} 个任务，以及确认之前到达的任务。此操作无法撤销。",
   "drain.done": "已清空 {subscription}",
   "menu.bridges": "桥接",
   "bridges.about": "桥接在本集群与另一个 MQTT 代理之间转发消息。桥接在配置文件中定义，由领导者运行。",
