@@ -6,10 +6,12 @@ from urllib.parse import unquote
 
 import system_modules  # noqa: F401
 import test_queues
-from busy_case import PHONE, BusyCase, group
+from browser import Keys
+from busy_case import PHONE, USERS, BusyCase, group
 from factory import PASSWORD, wait_until
 from test_queues import SECONDS
 
+RULES = "/authorization/sources/built_in_database/rules"
 NAMES_OF_ROW = """
 const place = arguments[0].closest("tr, [data-node]");
 return place && [...place.querySelectorAll("code, samp, a, td, h2")]
@@ -220,6 +222,46 @@ class ActionsTest(BusyCase):
         self.submit()
         user = self.api("/users/ann")
         self.assertEqual((user["role"], user["description"]), ("viewer", "on leave"))
+
+    def test_a_new_password_does_not_restore_a_revoked_superuser(self):
+        greta = USERS + "/greta"
+        self.go("logins")
+        self.click("td button", "Edit")
+        self.click("dialog .check")
+        self.submit()
+        self.assertTrue(self.api(greta)["is_superuser"])
+        self.wait("td .badge")
+        self.click("td button", "Edit")
+        self.enter("Password", PASSWORD + "2")
+        self.api(greta, "PUT", {"is_superuser": False})
+        self.submit()
+        self.assertFalse(self.api(greta)["is_superuser"])
+
+    def test_an_edit_of_rules_does_not_restore_a_revoked_rule(self):
+        path = RULES + "/users/revoked"
+        rules = [{"permission": "allow", "action": "all", "topic": topic} for topic in "ab"]
+        self.api(path, "PUT", {"rules": rules})
+        self.addCleanup(self.api, path, "DELETE")
+
+        def add_rule():
+            self.click("table[aria-label='ACL rules'] td button", "Edit")
+            self.wait("dialog textarea").send_keys(Keys.CONTROL, Keys.END, Keys.NULL,
+                                                   "\nallow all c")
+
+        def topics():
+            return [rule["topic"] for rule in self.api(path)["rules"]]
+
+        self.go("logins?kind=users")
+        add_rule()
+        self.api(path, "PUT", {"rules": rules[:1]})
+        self.click("dialog [type=submit]")
+        self.settle()
+        self.assertEqual(topics(), ["a"])
+        self.assertIn("have changed", self.problem("ACL rules"))
+        self.click("dialog button", "Cancel")
+        add_rule()
+        self.submit()
+        self.assertEqual(topics(), ["a", "c"])
 
     # ---- forms
 

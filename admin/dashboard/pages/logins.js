@@ -22,8 +22,11 @@ function userDialog(user, refresh) {
   const name = input({name: "user_id", required: true});
   const password = input({name: "password", type: "password", autocomplete: "new-password", required: !user});
   const superuser = check(t("logins.superuser.about"), {checked: user?.is_superuser});
+  const box = superuser.querySelector("input");
+  // Only what was edited is sent, so that a privilege that was revoked meanwhile does not return.
+  const shown = box.checked;
   const said = () => ({
-    is_superuser: superuser.querySelector("input").checked,
+    ...(box.checked !== shown && {is_superuser: box.checked}),
     ...(password.value && {password: password.value}),
   });
   dialog({
@@ -103,30 +106,38 @@ function save(kind, name, rules) {
                           api.change(`${RULES}/${kind}` + api.path`/${name}`, {rules});
 }
 
-/** Saving replaces all rules of a name, so "New rules" must not reach existing ones. */
-async function saveNew(kind, name, rules, control) {
-  let existing = [];
+async function storedRules(kind, name) {
   try {
-    existing = (await api.get(`${RULES}/${kind}` + (kind === "all" ? "" : api.path`/${name}`))).rules;
+    return (await api.get(`${RULES}/${kind}` + (kind === "all" ? "" : api.path`/${name}`))).rules;
   } catch (error) {
     if (error.status !== 404) throw error;
+    return [];
   }
-  if (existing.length > 0) {
-    throw new FieldError(control, t("logins.rules.exist", {name: kind === "all" ? t("logins.all") : name}));
-  }
-  return save(kind, name, rules);
 }
 
-function rulesDialog(kind, row, refresh, store = save) {
+const areSame = (a, b) => a.length === b.length && a.every((rule, i) => formatRule(rule) === formatRule(b[i]));
+
+function rulesDialog(kind, row, refresh) {
+  const shown = row.rules;  // a refresh changes the row
   const name = input({required: true, value: nameOf(row) ?? "", disabled: nameOf(row) !== undefined});
   const lines = h("textarea", {name: "rules", rows: 8, placeholder: "allow all home/${username}/#"});
-  lines.value = row.rules.map(formatRule).join("\n");
+  lines.value = shown.map(formatRule).join("\n");
   const parsed = () => {
     try {
-      return parseRules(lines.value, row.rules);
+      return parseRules(lines.value, shown);
     } catch (error) {
       throw new FieldError(lines, error.message);
     }
+  };
+  // Saving replaces all rules of a name, so the user must have seen them. Their order rules out a merge.
+  // Rules that equal the new ones come from a request whose answer was lost.
+  const store = async () => {
+    const rules = parsed();
+    const stored = await storedRules(kind, name.value);
+    if (areSame(stored, shown) || areSame(stored, rules)) return save(kind, name.value, rules);
+    if (kind !== "all" && !name.disabled) throw new FieldError(name, t("logins.rules.exist", {name: name.value}));
+    await refresh();
+    throw new FieldError(lines, t("logins.rules.changed"));
   };
   dialog({
     title: t("logins.rules"),
@@ -136,9 +147,7 @@ function rulesDialog(kind, row, refresh, store = save) {
       field(t("logins.rules"), lines, t("logins.rules.about"))
     ],
     action: t("save"),
-    submit: () =>
-      attempt(() => store(kind, name.value, parsed(), name), t("saved"))
-        .then((well) => well && refresh()),
+    submit: () => attempt(store, t("saved")).then((well) => well && refresh()),
   });
 }
 
@@ -186,7 +195,7 @@ function ruleTable() {
             ],
         });
   const add =
-    button(t("logins.rules.new"), () => rulesDialog(kind, {rules: []}, rows.refresh, saveNew), {icon: "plus"});
+    button(t("logins.rules.new"), () => rulesDialog(kind, {rules: []}, rows.refresh), {icon: "plus"});
   add.hidden = kind === "all" || !api.mayChange();
   const kinds = rememberedChoice(
     "kind", t("logins.rules"), KINDS.map((k) => [k, t(`logins.${k}`)]), kind, (chosen) => {

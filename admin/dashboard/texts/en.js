@@ -156,6 +156,7 @@ export default {
   "logins.rules": "ACL rules",
   "logins.rules.about": "One rule per line: allow or deny; publish, subscribe or all; a topic filter; optional conditions such as ipaddr=10.0.0.0/8 or qos=0,1. The first matching rule applies: client ID rules, then user rules, then rules for all clients. Anything that no rule allows is denied. To let a user watch jobs but not consume them, add “deny subscribe $queue/#” and “deny subscribe $share/#”.",
   "logins.rules.exist": "“{name}” already has rules. Use Edit in its row to change them.",
+  "logins.rules.changed": "These rules have changed since you opened them, so nothing was saved. Cancel, and edit them again.",
   "logins.rules.none": "There are no rules.",
   "logins.rules.prefixed": "This rule grants nothing alone. Also allow the filter without its $queue or $share prefix.",
   "logins.rules.new": "New rules",

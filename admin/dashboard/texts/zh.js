@@ -156,6 +156,7 @@ export default {
   "logins.rules": "ACL 规则",
   "logins.rules.about": "每行一条：allow 或 deny；publish、subscribe 或 all；主题过滤器；可选条件，如 ipaddr=10.0.0.0/8 或 qos=0,1。第一条匹配的规则生效，顺序为客户端 ID 规则、用户规则、全局规则。没有规则允许的操作会被拒绝。若只允许用户查看任务而不消费，请添加“deny subscribe $queue/#”和“deny subscribe $share/#”。",
   "logins.rules.exist": "“{name}”已有规则。请在该行点击“编辑”进行修改。",
+  "logins.rules.changed": "这些规则在您打开后已被修改，因此未保存。请取消后重新编辑。",
   "logins.rules.none": "没有规则。",
   "logins.rules.prefixed": "此规则单独使用时不授予任何权限。还需允许不带 $queue 或 $share 前缀的过滤器。",
   "logins.rules.new": "新建规则",
