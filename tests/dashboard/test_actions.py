@@ -34,6 +34,17 @@ window.answer = async (url, {method}, send) => {
   throw new TypeError("lost");
 };
 """
+# Holds the requests whose URL has this text until openGate(). A search gets one letter an answer.
+HOLD_REQUESTS = """
+const gate = new Promise((open) => window.openGate = open);
+window.held = 0;
+window.answer = async (url, options) => {
+  if (!`${options.method} ${url}`.includes(arguments[0])) return undefined;
+  held++;
+  await gate;
+  return url.includes("limit=10000") ? fetch(url.replace("limit=10000", "limit=1"), options) : null;
+};
+"""
 
 
 class ActionsTest(BusyCase):
@@ -145,6 +156,31 @@ class ActionsTest(BusyCase):
         self.make_letters("spared", 1)
         self.submit()
         self.assertEqual(self.letters("spared"), 1)
+
+    def leave_while_held(self):
+        wait_until(lambda: self.browser.run("return held"), SECONDS, "the request")
+        self.go("banned")
+        self.click("h1")
+        self.browser.run("openGate()")
+        self.refresh()
+
+    def test_the_search_for_all_matches_ends_with_its_page(self):
+        self.make_letters("searched", 3)
+        self.go("letters/%24queue%2Fsearched?topic=searched")
+        self.browser.run(HOLD_REQUESTS, "limit=10000")
+        self.click(".top button", "Delete all matches")
+        self.leave_while_held()
+        self.assertEqual((self.browser.run("return held"), self.browser.texts("dialog")), (1, []))
+
+    def test_a_deletion_in_batches_ends_with_its_page_and_says_how_far_it_got(self):
+        self.make_letters("batches", 250)
+        self.go("letters/%24queue%2Fbatches?topic=batches")
+        self.browser.run(HOLD_REQUESTS, "DELETE")
+        self.click(".top button", "Delete all matches")
+        self.click("dialog [type=submit]")
+        self.leave_while_held()
+        self.assertEqual(self.letters("batches"), 10)
+        self.wait(".toast", "deleted: 240 of 250")
 
     def test_the_last_letters_of_an_ended_queue_are_deleted_without_an_error(self):
         self.make_letters("ended", 2)

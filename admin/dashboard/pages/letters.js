@@ -91,22 +91,26 @@ function searchForm(changed) {
 /** The list of a queue that has ended goes with its last letter. A team then gets 403. */
 const isGone = (error) => error.status === 404 || error.code === "UNAUTHORIZED_TENANT";
 
-async function findIds(path, filters) {
+async function findIds(path, filters, signal) {
   const ids = [];
   let cursor;
   do {
     const {data, meta} = await api.get(path + api.query({...filters, payload: "none", limit: 10000, cursor}));
     ids.push(...data.map((letter) => letter.id));
     cursor = meta.cursor;
-  } while (cursor);
+  } while (cursor && !signal.aborted);
   return ids;
 }
 
-/** Replays or deletes in batches, and sums up the answers. A request without ids waits for the last one. */
-async function inBatches(ids, outcome, send) {
+/**
+ * Replays or deletes in batches, and sums up the answers. A request without ids waits for the last one.
+ * After `signal` it sends no further batch, and throws an error that says how far it got.
+ */
+async function inBatches(ids, outcome, signal, send) {
   let total = {[outcome]: 0};
   const left = Object.fromEntries(CAUSES.map((cause) => [cause, 0]));
   for (let i = 0; i < ids.length && !total.group_full; i += BATCH) {
+    if (signal.aborted) throw new Error(t(`letters.stopped.${outcome}`, {n: total[outcome], count: ids.length}));
     // One letter that has expired meanwhile must not stop the others.
     const answer = await send({ids: ids.slice(i, i + BATCH), ignore_missing: ids.length > 1});
     total = {...answer, [outcome]: total[outcome] + answer[outcome]};
@@ -149,10 +153,10 @@ function lettersPage(page, name) {
   // Without ids, these change all letters.
   const run = (request) => attempt(request).then(rows.refresh);
   const replay = (ids) => run(async () => reportReplay(name, ids, await (
-    ids ? inBatches(ids, "replayed", (body) => api.post(`${path}/replay`, body)) : api.post(`${path}/replay`, {}))));
+    ids ? inBatches(ids, "replayed", page.signal, (body) => api.post(`${path}/replay`, body)) : api.post(`${path}/replay`, {}))));
   const remove = (ids) => run(async () => {
     const {deleted: n} =
-      await (ids ? inBatches(ids, "deleted", (body) => api.remove(path, body)) : api.remove(path));
+      await (ids ? inBatches(ids, "deleted", page.signal, (body) => api.remove(path, body)) : api.remove(path));
     say(t("jobs.deleted", {n}), "good");
   });
   const askReplay = (ids, n) =>
@@ -169,13 +173,18 @@ function lettersPage(page, name) {
 
   /** The buttons act on the selected letters, else on the search's result, else on all. */
   const scope = () => selected.size > 0 ? "selected" : form.isUsed() ? "matching" : "all";
-  const inScope = (ask) => () => attempt(async () => {
+  async function findTargets() {
+    if (scope() === "selected") return {ids: [...selected]};
+    const filters = form.values();  // as they were at the click
     if (scope() === "all" && ownsList) {
       const {count} = (await api.get(`${path}?limit=1&payload=none`)).meta;
-      if (count > PINNED_MAX) return ask(undefined, count);
+      if (count > PINNED_MAX) return {count};
     }
-    const ids = scope() === "selected" ? [...selected] : await findIds(path, form.values());
-    ask(ids, ids.length);
+    return {ids: await findIds(path, filters, page.signal)};
+  }
+  const inScope = (ask) => () => attempt(async () => {
+    const {ids, count = ids.length} = await findTargets();
+    if (!page.signal.aborted) ask(ids, count);
   });
   const replayMany = button(t("letters.replay.all"), inScope(askReplay));
   const removeMany = button(t("letters.delete.all"), inScope(askRemove));

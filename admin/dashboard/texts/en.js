@@ -988,6 +988,8 @@ export default {
   "letters.delete.ask": "The message {id} to {topic} will be deleted. This cannot be undone.",
   "letters.delete.all": "Delete all",
   "letters.delete.all.ask": "{n} {n:message|messages} will be deleted, and any that arrive until you confirm. This cannot be undone.",
+  "letters.stopped.deleted": "Stopped because you left the page. Dead letters deleted: {n} of {count}.",
+  "letters.stopped.replayed": "Stopped because you left the page. Dead letters replayed: {n} of {count}.",
   "letter.max_deliveries": "Max deliveries reached",
   "letter.rejected": "Rejected by the consumer",
   "letter.unconfirmed": "QoS 2 delivery unconfirmed",

@@ -988,6 +988,8 @@ export default {
   "letters.delete.ask": "将删除发往 {topic} 的消息 {id}，且无法撤销。",
   "letters.delete.all": "全部删除",
   "letters.delete.all.ask": "将删除 {n} 条消息，以及确认前新到达的消息，且无法撤销。",
+  "letters.stopped.deleted": "您已离开页面，操作已停止。已删除 {count} 条死信中的 {n} 条。",
+  "letters.stopped.replayed": "您已离开页面，操作已停止。已重放 {count} 条死信中的 {n} 条。",
   "letter.max_deliveries": "达到最大投递次数",
   "letter.rejected": "被消费者拒绝",
   "letter.unconfirmed": "QoS 2 投递未确认",
