@@ -8,7 +8,7 @@ import system_modules  # noqa: F401
 import test_queues
 from browser import Keys
 from busy_case import PHONE, USERS, BusyCase, group
-from factory import PASSWORD, wait_until
+from factory import PASSWORD, mqtt, wait_until
 from test_queues import SECONDS
 
 RULES = "/authorization/sources/built_in_database/rules"
@@ -142,6 +142,29 @@ class ActionsTest(BusyCase):
         self.publish("aged", 7)
         self.submit()
         self.assertEqual(self.api(group("$queue/aged"))["depth"], 7)
+
+    def test_a_purge_reports_the_announced_jobs_that_have_moved_to_disk(self):
+        path = group("$queue/moved")
+        self.api("/configs", "PUT", {"max_queue_head_messages": 16})
+        self.addCleanup(self.api, "/configs_reset/max_queue_head_messages", "POST", {})
+        self.ask_purge("moved", "10 waiting jobs", on_reject="retry", retry_min_s=600)
+        self.publish("moved", 50)
+        worker = self.connect("rejecter", version=5)
+        worker.subscribe("$queue/moved", 1)
+        for _ in range(60):
+            job = worker.message(ack=False)
+            worker.send(mqtt.packet(mqtt.PUBACK, 0, job.id.to_bytes(2, "big") + b"\x80"))
+        wait_until(lambda: self.api(path)["retrying"] == 60 and "purge_mark" not in self.api(path),
+                   SECONDS, "the retries on disk")
+        self.submit()
+        left = self.api(path)["depth"]
+        self.assertGreater(left, 50)
+        toast, = [text for text in self.browser.texts(".toast") if "$queue/moved" in text]
+        self.assertIn(f"has left {left} jobs", toast)
+        self.click(".top button", "Purge queue")
+        self.submit()
+        self.wait(".toast.good", "$queue/moved was purged")
+        self.assertEqual(self.api(path)["depth"], 0)
 
     def test_a_purge_that_cannot_keep_later_jobs_says_so(self):
         self.ask_purge("latest", "any that arrive until you confirm", latest_only=True)

@@ -32,6 +32,14 @@ function listPage(page) {
 
 /* ---- one group */
 
+/** A purge up to a mark keeps later jobs, and also announced ones that have moved to disk since. */
+async function reportPurge(subscription) {
+  const n = await api.get(pathOf(subscription))
+    .then(({depth = 0}) => depth, (error) => error.status === 404 ? 0 : undefined);  // a purge can end a queue
+  if (n === 0) say(t("drain.done", {subscription}), "good");
+  else say(t(n === undefined ? "drain.unchecked" : "drain.left", {n, subscription}), "warning");
+}
+
 /** With the queue's mark, it purges only the jobs that the question counts, also if it is confirmed twice. */
 const drain = (subscription, done) => attempt(async () => {
   const {depth: n, purge_mark: until} = await api.get(pathOf(subscription));
@@ -39,7 +47,7 @@ const drain = (subscription, done) => attempt(async () => {
   const path = `${pathOf(subscription)}/drain${api.query(until ? {until, max_messages: n} : {})}`;
   confirm(
     t("drain"), t(until ? "drain.ask" : "drain.ask.all", {n, subscription}), t("drain"),
-    () => attempt(() => api.post(path, {}), t("drain.done", {subscription})).then(done));
+    () => attempt(() => api.post(path, {}).then(() => reportPurge(subscription))).then(done));
 });
 
 /** Sends a retry or a deletion, and reports how many messages it has reached. */

@@ -778,6 +778,8 @@ export default {
   "drain.ask": "{n} waiting {n:job|jobs} of {subscription} will be deleted. Jobs that arrive later are kept. This cannot be undone.",
   "drain.ask.all": "{n} waiting {n:job|jobs} of {subscription} will be deleted, and any that arrive until you confirm. This cannot be undone.",
   "drain.done": "{subscription} was purged",
+  "drain.left": "The purge has left {n} {n:job|jobs} in {subscription}. It keeps jobs that arrived or moved to disk after the question. Purge again to delete them.",
+  "drain.unchecked": "The purge has ended. Check whether jobs still wait in {subscription}.",
   "menu.bridges": "Bridges",
   "bridges.about": "A bridge forwards messages to and from another MQTT broker. The configuration files define bridges, and the leader runs them.",
   "bridges.none": "There are no bridges.",

@@ -778,6 +778,8 @@ export default {
   "drain.ask": "将删除 {subscription} 中排队的 {n} 个任务，之后到达的任务会保留。此操作无法撤销。",
   "drain.ask.all": "将删除 {subscription} 中排队的 {n} 个任务，以及确认之前到达的任务。此操作无法撤销。",
   "drain.done": "已清空 {subscription}",
+  "drain.left": "清空后 {subscription} 中仍有 {n} 个任务。询问之后到达或移至磁盘的任务会保留，再次清空即可删除。",
+  "drain.unchecked": "清空操作已结束。请检查 {subscription} 中是否仍有排队的任务。",
   "menu.bridges": "桥接",
   "bridges.about": "桥接在本集群与另一个 MQTT 代理之间转发消息。桥接在配置文件中定义，由领导者运行。",
   "bridges.none": "没有桥接。",
