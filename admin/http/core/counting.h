@@ -6,7 +6,8 @@
 #include "admin/json/text.h"
 #include "base/clock.h"
 
-/* A list that can have millions of rows omits its count after this time. */
+/* A list of messages omits its count after this time. Clients and subscriptions
+ * have no such limit. */
 #define COUNTING_MS 1000U
 
 static inline bool counting_is_wanted(const struct query *query)
