@@ -24,8 +24,12 @@
 #define HIDDEN_AHEAD_MS     5000U
 #define HIDDEN_TIMEOUTS_MAX 16384U
 /* Every node keeps a moved message in memory until its next checkpoint. So a
- * pass ends when it has moved this much. */
-#define HIDDEN_BYTES_MAX (8U << 20)
+ * pass moves this much of small messages, and as much of larger ones. With one
+ * limit, a login's large messages would use up the turn of all others. */
+#define HIDDEN_BYTES_MAX   (8U << 20)
+#define HIDDEN_SMALL_BYTES 4096U
+/* To examine a stored message, the cluster thread reads all of it. */
+#define HIDDEN_READ_BYTES_MAX (256U << 20)
 
 /* NULL if none is pending. */
 static struct replica_proposal *newest_proposal(struct replica_proposals *all)
@@ -115,22 +119,35 @@ void replica_take_unread(struct replica *r, struct exchange_unread *x)
     exchange_free(&x->item);
 }
 
+static bool may_have_hidden_payment(const struct replica *r,
+                                    const struct delayed_view *v)
+{
+    return v->name.len > 0 &&
+           u64map_get(&r->grace.owners, owner_key(delayed_owner_of(v))) != NULL;
+}
+
 /* One pass serves all owners, however many of their clients wait. */
 static void postpone_upcoming(struct replica *r)
 {
     const struct delayed *delayed = machine_delayed(r->machine);
     uint64_t until_ms = replica_now_ms(r) + HIDDEN_AHEAD_MS;
     struct pair at = delayed_upcoming(delayed, (struct pair){0});
-    size_t moved = 0;
-    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && moved < HIDDEN_BYTES_MAX &&
-                         at.high <= until_ms;
+    size_t small_bytes = 0;
+    size_t large_bytes = 0;
+    size_t read_bytes = 0;
+    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && at.high <= until_ms &&
+                         read_bytes < HIDDEN_READ_BYTES_MAX;
          n++) {
         struct delayed_view v;
-        if (delayed_get(delayed, at.low, &v) && v.name.len > 0 &&
-            u64map_get(&r->grace.owners, owner_key(delayed_owner_of(&v))) !=
-                NULL) {
+        if (delayed_get(delayed, at.low, &v)) {
             size_t size = message_parts_size(&v.message);
-            moved += postpone(r, &v) ? size : 0;
+            size_t *moved =
+                size <= HIDDEN_SMALL_BYTES ? &small_bytes : &large_bytes;
+            read_bytes += size;
+            if (*moved < HIDDEN_BYTES_MAX && may_have_hidden_payment(r, &v) &&
+                postpone(r, &v)) {
+                *moved += size;
+            }
         }
         at = delayed_upcoming(delayed, at);
     }

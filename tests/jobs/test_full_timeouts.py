@@ -271,5 +271,24 @@ class LargeTimeoutsTest(UnreadCase):
         self.assertLess(peak - before, count * len(payload) // 2)
 
 
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class SmallTimeoutTest(UnreadCase):
+    options = ("tenant_share 100",)
+
+    def test_it_is_postponed_after_the_large_ones_of_another_login(self):
+        bulk, shop = self.connect(username="bulk"), self.connect(username="shop")
+        names = [f"o{i}" for i in range(120)]
+        for name in names:
+            self.assertEqual(step(bulk, f"$delayed/1h;id={name}/close", bytes(1 << 20)).reason, 0)
+        step(shop, "$delayed/1h;id=order/close")
+        shortages.exhaust_memory([self.node])
+        for name in names:
+            self.make_due(name, "bulk")
+        self.make_due("order", "shop")
+        for client in bulk, shop:
+            self.begin_large(client, "pictures")
+        self.assertEqual(self.outcome("order", "shop"), "postponed")
+
+
 if __name__ == "__main__":
     unittest.main()
