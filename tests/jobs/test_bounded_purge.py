@@ -1,4 +1,6 @@
 """A purge with bounds never deletes a job that has arrived later, in memory or on disk."""
+import pathlib
+import shutil
 import unittest
 
 import system_modules  # noqa: F401
@@ -7,7 +9,7 @@ from api_case import ApiCase
 MANY = 4000  # jobs, of which some are on disk
 
 
-class PurgeTest(ApiCase):
+class PurgeCase(ApiCase):
     options = ("max_queue_memory 8MiB",)
 
     def setUp(self):
@@ -28,6 +30,8 @@ class PurgeTest(ApiCase):
         jobs = self.get(self.queue + "/messages?payload=plain&limit=1")
         self.assertEqual((jobs["meta"]["count"], jobs["data"][0]["payload"]), (count, payload))
 
+
+class PurgeTest(PurgeCase):
     def test_a_limit_keeps_later_jobs_on_disk(self):
         self.publish(10, "old")
         self.publish(MANY, "later" * 200)
@@ -63,6 +67,48 @@ class PurgeTest(ApiCase):
             self.purge("?until=" + mark, 400)
         self.purge("?max_messages=0")
         self.expect_left(3, "old")
+
+
+class LowerLevelTest(PurgeCase):
+    """A node of the previous release could not read the bounds."""
+    options = ("cluster_feature_level 9",)
+
+    def test_bounds_are_refused_until_the_upgrade_is_finished(self):
+        self.publish(3, "old")
+        self.assertNotIn("purge_mark", self.get(self.queue))
+        for query in "?max_messages=1", "?max_messages=3", "?until=ffffffffffff":
+            self.assertIn("until all nodes are upgraded", self.purge(query, 409)["message"])
+        self.expect_left(3, "old")
+        self.purge("")
+        self.assertEqual(self.get(self.queue)["depth"], 0)
+
+
+class ClusterTest(PurgeCase):
+    node_count = 3
+
+    def test_all_nodes_keep_the_same_jobs_after_a_crash_or_a_snapshot(self):
+        self.publish(1500, "old")
+        mark = self.get(self.queue)["purge_mark"]
+        self.publish(10, "next")
+        self.publish(MANY, "later" * 200)
+        crashed, emptied = self.cluster.followers()
+        self.node = self.cluster.leader()
+        self.purge("?max_messages=200")
+        crashed.kill()
+        self.purge("?until=" + mark)
+        crashed.start()
+        crashed.wait_serving(60)
+        emptied.kill()
+        shutil.rmtree(pathlib.Path(emptied.dir, "data"))
+        emptied.start()
+        emptied.wait_serving(60)
+        self.assertGreater(emptied.log_count("the snapshot is in use"), 0)
+        self.node = emptied
+        self.purge("?until=" + mark)
+        self.purge("?max_messages=4")
+        self.purge(f"?max_messages={MANY}", 409)
+        for self.node in self.nodes:
+            self.expect_left(MANY + 6, "next")
 
 
 if __name__ == "__main__":
