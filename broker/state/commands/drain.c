@@ -67,6 +67,11 @@ static void drain_part(struct machine *m, struct group *g, size_t max,
     } else {
         result->id -= groups_drain(m->groups, g, max);
     }
+    /* The head has room again for the jobs on disk. */
+    g = groups_named(m->groups, c->group);
+    if (g != NULL) {
+        group_wake_lanes(g);
+    }
 }
 
 void machine_do_drain(struct machine *m, const struct command_drain *c,

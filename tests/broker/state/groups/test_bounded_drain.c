@@ -70,6 +70,24 @@ Test(bounded_drain, an_id_keeps_the_later_jobs_also_when_it_is_repeated)
     expect_left(11, 3000);
 }
 
+Test(bounded_drain, jobs_on_disk_refill_the_head_after_a_limit)
+{
+    publish_jobs(1, 3000, 1);
+    settle();
+    cr_assert_eq(drain(group_head_count(the_group()), 0).reason, 0);
+    settle();
+    cr_assert_gt(group_head_count(the_group()), 0);
+}
+
+Test(bounded_drain, jobs_on_disk_refill_the_head_after_an_id)
+{
+    publish_jobs(1, 3000, 1);
+    settle();
+    cr_assert_eq(drain(0, machine_last_id(f->m[0])).reason, COMMAND_DRAIN_DONE);
+    settle();
+    cr_assert_gt(group_head_count(the_group()), 0);
+}
+
 static enum answer reject(unsigned job)
 {
     return ANSWER_REJECT;
