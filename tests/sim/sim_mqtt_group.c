@@ -4,9 +4,11 @@
 #include "tests/sim/sim_mqtt.h"
 
 #include "base/counter.h"
+#include "base/saturating.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/ground/ended/ended.h"
+#include "broker/state/model/replays.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/quota/quota.h"
 #include "broker/state/routing/letters.h"
@@ -41,6 +43,7 @@ static const char *const policies[] = {
     "paused=true",
 };
 enum { POLICIES = sizeof policies / sizeof policies[0] };
+#define BOUNDED_DRAIN_DRAWS 4U /* of 400 */
 
 /* Every seventh seed has other policies, which needs no further draw. */
 static const char *policy_text(uint64_t which)
@@ -163,6 +166,23 @@ static void operate_purge(struct mq_node *n, enum command_purge_kind kind)
     }
 }
 
+/* A purge with a limit, with the id of a recent log entry, or with both. */
+static void operate_bounded_drain(struct mq_node *n, struct rand *random)
+{
+    const struct machine *m = replica_machine(n->replica);
+    if (machine_level(m) < BOUNDED_DRAIN_LEVEL) {
+        return;
+    }
+    struct command c = {.type = COMMAND_DRAIN,
+                        .drain = {.group = bytes_str("$share/g/g/#"), .max = 4}};
+    c.drain.limit = rand_below(random, 12);
+    if (c.drain.limit == 0 || rand_below(random, 2) == 0) {
+        uint64_t back = rand_below(random, 20) << 16U;
+        c.drain.last_id = saturating_sub(machine_last_id(m), back) | UINT16_MAX;
+    }
+    mq_submit(n, &c);
+}
+
 /* It repeats the proposal until that is in the log. */
 static void keep_in_memory(struct mq_node *n)
 {
@@ -204,6 +224,8 @@ static void operate_group(struct mq_node *n, struct rand *random)
         mq_submit(n, &c);
     } else if (what - 2 < COMMAND_PURGE_KINDS) {
         operate_purge(n, (enum command_purge_kind)(what - 2));
+    } else if (what < 2 + COMMAND_PURGE_KINDS + BOUNDED_DRAIN_DRAWS) {
+        operate_bounded_drain(n, random);
     }
 }
 

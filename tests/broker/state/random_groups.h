@@ -93,6 +93,43 @@ static inline void random_end_group(const char *const groups[3])
     put(1, &c);
 }
 
+/* The jobs that purges with bounds have dropped. */
+static struct {
+    uint64_t by_limit, by_id;
+} bounded_drains;
+
+/* It must keep to its limit, also with jobs on disk. */
+static inline void random_bounded_drain(struct bytes group)
+{
+    flush();
+    const struct groups *groups = machine_groups(w->f->m[0]);
+    const struct group *g = groups_named(groups, group);
+    if (g == NULL) {
+        return;
+    }
+    struct command c = {.type = COMMAND_DRAIN, .drain.group = group};
+    c.drain.max = (uint32_t)(1 + below(4));
+    c.drain.limit = below(group_depth(g) + 2);
+    if (c.drain.limit == 0 || below(2) == 0) {
+        c.drain.last_id = ((w->f->at.index - below(40)) << 16U) | UINT16_MAX;
+    }
+    uint64_t before = g->counts.dropped[GROUP_DROP_DRAINED];
+    put(1, &c);
+    flush();
+    g = groups_named(groups, group);
+    if (g == NULL) {
+        return;
+    }
+    uint64_t dropped = g->counts.dropped[GROUP_DROP_DRAINED] - before;
+    cr_assert(c.drain.limit == 0 || dropped <= c.drain.limit);
+    if (c.drain.last_id != 0) {
+        cr_assert_leq(dropped, c.drain.max);
+        bounded_drains.by_id += dropped;
+    } else {
+        bounded_drains.by_limit += dropped;
+    }
+}
+
 static inline void random_operator(void)
 {
     static const char *const names[] = {"$share/g/s/#", "$share/h/s/a",
@@ -122,6 +159,9 @@ static inline void random_operator(void)
                                        bytes_str(names[below(3)])};
     put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
     random_set_aside(bytes_str(names[below(3)]));
+    for (size_t i = 0; i < 3 && w->f->at.level >= BOUNDED_DRAIN_LEVEL; i++) {
+        random_bounded_drain(bytes_str(names[i]));
+    }
     random_end_group(names);
     random_purge(names[below(3)]);
 }

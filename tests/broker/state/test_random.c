@@ -758,6 +758,8 @@ Test(random, an_upgrade_to_level_10_leaves_replicas_and_loaded_states_equal)
     for (uint64_t seed = 0; seed < 3; seed++) {
         run_again(LEVEL_10_SEED + seed);
     }
+    run_again(LEVEL_10_SEED + 24); /* a purge left the main lane asleep */
+    cr_assert(bounded_drains.by_limit > 0 && bounded_drains.by_id > 0);
 }
 
 /* The seed can be given, to search longer or to repeat. */
