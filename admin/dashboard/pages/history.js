@@ -123,7 +123,7 @@ function follow(page, text, results) {
       found ? h("ol", {class: "events", "aria-label": t("menu.history")}, events) :
               empty(t(verdicts.length > 0 ? "history.unrecorded" : "history.none", {name: text})),
       records.meta.hasnext && (limit < LIMIT_MAX ? button(t("history.more"), more) : empty(t("history.cut", {n: number(limit)}))));
-    if (await findPayment(records.data)) await refresh();
+    findPayment(records.data).then((isNew) => isNew && attempt(refresh));  // a search can take a minute
   }
   const keep = (found) => filter = found;
   const search = sparingly(refresh);  // it may read all payments
