@@ -1,5 +1,6 @@
 /* The functions of replica.h that only read. */
 #include "base/clock.h"
+#include "base/saturating.h"
 #include "broker/replica/internal.h"
 
 const _Atomic uint64_t *replica_lease(const struct replica *r)
@@ -30,6 +31,8 @@ struct cluster *replica_cluster(struct replica *r)
 void replica_status(const struct replica *r, struct cluster_status *out)
 {
     cluster_status(r->cluster, out);
+    out->waited_ms = (uint32_t)min_u64(
+        max_u64(out->waited_ms, replica_paused_wait_ms(r)), UINT32_MAX);
 }
 
 uint64_t replica_now_ms(const struct replica *r)

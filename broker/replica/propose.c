@@ -1,6 +1,8 @@
+#include "base/clock.h"
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
@@ -181,6 +183,10 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
     }
     replica_propose_part(r, REPLICA_PART_BATCH, buf_bytes(&b->commands),
                          b->count, b, NULL);
+    struct replica_proposal *p = r->proposals.building;
+    if (b->held_ms > 0 && p->paused_at_ms == 0) {
+        p->paused_at_ms = b->sent_ms - b->held_ms;
+    }
 }
 
 /* OPEN and CLOSED of a transient client need no log on a cluster of one, once
@@ -622,4 +628,18 @@ bool replica_proposals_pending(const struct replica *r)
 {
     return r->proposals.building != NULL || r->proposals.queue_first != NULL ||
            !list_empty(&r->proposals.flying);
+}
+
+uint64_t replica_paused_wait_ms(const struct replica *r)
+{
+    uint64_t now_ms = clock_boot_ms();
+    uint64_t oldest_ms = now_ms;
+    LIST_FOREACH_LINK (it, &r->proposals.flying) {
+        const struct replica_proposal *p =
+            container_of(it, struct replica_proposal, link);
+        if (p->paused_at_ms != 0) {
+            oldest_ms = min_u64(oldest_ms, p->paused_at_ms);
+        }
+    }
+    return now_ms - oldest_ms;
 }

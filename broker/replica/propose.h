@@ -34,6 +34,8 @@ struct replica_proposal {
     struct replica_part *parts;
     size_t part_count, part_cap;
     uint64_t drawn_bytes; /* by messages up to this proposal; see shortage.h */
+    /* Boot time since which its publishers wait; 0: they were not paused. */
+    uint64_t paused_at_ms;
 };
 
 struct replica_proposals {
@@ -67,6 +69,9 @@ void replica_proposal_lost(struct replica *r, struct replica_proposal *p);
 /* Everything that was not applied: its outcome is unknown. */
 void replica_proposals_drop(struct replica *r);
 bool replica_proposals_pending(const struct replica *r);
+/* The longest wait of publishers that were paused, and now await a commit,
+ * including that pause; 0: none. Linear in the number of pending proposals. */
+uint64_t replica_paused_wait_ms(const struct replica *r);
 /* Applies a batch that needs no log (cluster of one). */
 int replica_apply_volatile(struct replica *r, struct bytes batch,
                            struct machine_result *results, size_t max);

@@ -77,7 +77,7 @@ struct cluster *replica_cluster(struct replica *r);
 struct timeout_name;
 bool replica_can_read_name(struct replica *r, const struct timeout_name *name,
                            uint64_t *ticket);
-/* cluster_status(), and whether the state finds no space. */
+/* cluster_status(), with the publishers' pause included in waited_ms. */
 void replica_status(const struct replica *r, struct cluster_status *out);
 uint64_t replica_now_ms(const struct replica *r); /* cluster time */
 uint64_t

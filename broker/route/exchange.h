@@ -71,6 +71,7 @@ struct exchange_batch {
     uint32_t count;
     int status;
     uint64_t sent_ms; /* boot time of its worker */
+    uint64_t held_ms; /* how long its publishers were paused before that */
     uint64_t index;   /* log index at which it was applied */
     struct exchange_result {
         uint8_t reason;

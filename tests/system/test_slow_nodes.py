@@ -291,6 +291,30 @@ class SlowNodesTest(unittest.TestCase):
                     set_disk(each)
 
     @deep_only
+    def test_a_pause_and_a_commit_add_up_to_an_alarm(self):
+        """Each message fills the worker's share of the log, so the other publisher is paused for
+        one commit and then waits for its own. Neither wait reaches the alarm's 2 s."""
+        with faulty_cluster(count=1, workers=1) as c:
+            node, = c.nodes
+            clients = [mqtt.Client(node.mqtt, f"p{n}", version=5, timeout=60) for n in range(2)]
+            stopping = threading.Event()
+
+            def publish(client):
+                while not stopping.is_set():
+                    client.publish("large", bytes(4 << 20), 1, retain=True)
+            threads = [threading.Thread(target=publish, args=(client,)) for client in clients]
+            set_disk(node, sync_ms=1600)
+            for thread in threads:
+                thread.start()
+            try:
+                wait_alarm(node, "cluster_slow", seconds=8)
+            finally:
+                stopping.set()
+                set_disk(node)
+                for thread in threads:
+                    thread.join()
+
+    @deep_only
     def test_status_fails_while_all_disks_hang(self):
         with faulty_cluster() as c:
             node = c.followers()[0]

@@ -54,6 +54,9 @@ bool hold_is_over(struct session *s, enum session_hold why);
 bool hold_has_room_to_wait(const struct session *s, size_t bytes);
 /* HOLD_REPLICATION or HOLD_LOG if no command may be added, else HOLD_NONE. */
 enum session_hold hold_for_log(const struct session_host *h);
+/* For how long one of those two held the publishers that were just released.
+ * Only the first call after a release gets that time; the others get 0. */
+uint64_t hold_take_log_wait_ms(struct session_host *h);
 
 /* End this reason where its condition is met. */
 void hold_review(struct session *s, enum session_hold why);

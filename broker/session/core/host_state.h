@@ -32,6 +32,9 @@ struct apart {
 
 struct host_state {
     struct list held[HOLD_COUNT];
+    uint64_t held_since_ms[HOLD_COUNT]; /* when each list ceased to be empty */
+    /* The last wait of publishers for the log, until a batch has taken it. */
+    uint64_t log_wait_ms, log_wait_ended_ms;
     struct buf scratch;    /* packets being encoded */
     struct buf properties; /* filtered lists */
     struct buf cron;       /* the schedule of the PUBLISH in hand */
