@@ -35,6 +35,7 @@ class Mosquitto:
         self.process = None
         with open(self.config, "w") as f:
             f.write("listener %d 127.0.0.1\nallow_anonymous true\n"
+                    "max_packet_size 268435455\n"  # 2.1 defaults to 2 MB
                     "persistence true\npersistence_location %s/\n"
                     "user %s\nlistener %d 127.0.0.1\n%s\n"
                     % (self.port, self.dir,
