@@ -155,6 +155,9 @@ static const struct {
                               "a job set cannot be resized, replaced or "
                               "settled, and cannot replace a time-out; use "
                               "another name, or cancel this one"},
+    [STEP_NO_MEMORY] = {REASON_QUOTA_EXCEEDED,
+                        "this node is too near its memory limit for a message "
+                        "of this size; retry later, or raise memory_limit"},
 };
 
 uint8_t step_refusal_code(enum step_refusal refusal)

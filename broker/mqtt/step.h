@@ -84,6 +84,7 @@ enum step_refusal {
     STEP_SET_TOO_OLD,
     STEP_SET_AMBIGUOUS,
     STEP_SET_NAME_IN_USE, /* it may be no step */
+    STEP_NO_MEMORY, /* for any message whose payload the node has skipped */
     STEP_REFUSALS
 };
 /* The MQTT reason code and the reason string. Not for STEP_OK. */

@@ -39,6 +39,7 @@ void connection_forget_kept(struct connection *c)
     c->set->beginner_bytes -= c->begun ? 0 : kept_cap(c);
     mem_free(c->kept);
     c->kept = NULL;
+    c->skips = false;
 }
 
 static uint32_t kept_size(const struct connection *c)
@@ -201,15 +202,49 @@ static bool wants_input(const struct connection *c)
     return takes_input(c) && !c->throttled && !c->starved;
 }
 
-/* The buffer of a large packet does not stay for the few bytes after it. */
-static void shrink_kept(struct connection *c)
+/* Moves the first `size` bytes into a buffer of that size. */
+static void shrink_kept(struct connection *c, uint32_t size, uint32_t need)
 {
-    uint32_t size = kept_size(c);
-    uint32_t need = c->kept->need;
     uint8_t *rest = mem_dup(c->kept->bytes + c->kept->start, size);
     connection_forget_kept(c);
     keep(c, rest, size, need);
     mem_free(rest);
+}
+
+bool connection_skip_packet(struct connection *c)
+{
+    const struct connection_kept *k = c->kept;
+    uint32_t size = kept_size(c);
+    assert(!c->skips && k->need > size);
+    size_t head =
+        session_skippable_head(c->session, bytes_of(k->bytes + k->start, size));
+    if (head == 0) {
+        return false;
+    }
+    shrink_kept(c, (uint32_t)head, k->need - size);
+    c->skips = true;
+    c->seen_ms = (uint32_t)c->set->host->now_ms;
+    connection_set_reading(c);
+    return true;
+}
+
+/* The answer waits for the packet's end, because a client may release a message
+ * that it is still writing. */
+static void feed_skipped(struct connection *c)
+{
+    const struct connection_kept *k = c->kept;
+    if (k->need > 0) {
+        return;
+    }
+    bool is_used = false;
+    enum session_verdict verdict =
+        session_input_skipped(c->session, bytes_of(k->bytes, k->len), &is_used);
+    if (is_used) {
+        connection_forget_kept(c);
+    }
+    if (verdict == SESSION_CLOSE) {
+        connection_close(c);
+    }
 }
 
 void connection_feed_kept(struct connection *c)
@@ -217,12 +252,17 @@ void connection_feed_kept(struct connection *c)
     if (!takes_input(c) || kept_size(c) == 0) {
         return;
     }
+    if (c->skips) {
+        feed_skipped(c);
+        return;
+    }
     struct connection_kept *k = c->kept;
     k->start += (uint32_t)feed(c, k->bytes + k->start, kept_size(c), &k->need);
     if (kept_size(c) == 0) {
         connection_forget_kept(c);
     } else if (c->begun && k->start > KEPT_COPY_MAX && k->start >= k->cap / 2) {
-        shrink_kept(c);
+        /* A large packet's buffer does not stay for the few bytes after it. */
+        shrink_kept(c, kept_size(c), k->need);
     }
 }
 
@@ -342,6 +382,24 @@ static void read_kept(struct connection *c)
     keep(c, c->set->input + used, more - used, need);
 }
 
+static void read_skipped(struct connection *c)
+{
+    uint32_t left = c->kept->need;
+    if (left > 0) {
+        size_t size =
+            left < CONNECTION_INPUT_SIZE ? left : CONNECTION_INPUT_SIZE;
+        struct iovec iov = {.iov_base = c->set->input,
+                            .iov_len = connection_allowance(c, size)};
+        ssize_t n = c->stream.ops->read(&c->stream, &iov, 1);
+        if (!came(c, n)) {
+            return;
+        }
+        c->kept->need -= (uint32_t)n;
+        c->seen_ms = (uint32_t)c->set->host->now_ms;
+    }
+    connection_feed_kept(c);
+}
+
 /* DRAINING: what comes is of no interest any more. */
 static void read_away(struct connection *c)
 {
@@ -354,10 +412,13 @@ static void read_once(struct connection *c)
 {
     if (c->state == CONNECTION_DRAINING) {
         read_away(c);
-    } else if (kept_size(c) <= KEPT_COPY_MAX || c->kept->need == 0) {
+    } else if (!c->skips &&
+               (kept_size(c) <= KEPT_COPY_MAX || c->kept->need == 0)) {
         read_shared(c);
-    } else if (connection_may_grow(c)) {
+    } else if (!c->skips && connection_may_grow(c)) {
         read_kept(c);
+    } else if (c->skips) { /* perhaps from now on */
+        read_skipped(c);
     }
     connection_heed_stream(c);
 }

@@ -9,6 +9,10 @@
  * A complete packet is copied for the log, the links and the subscribers. So a
  * large one also waits, even in first place, until the node has room for that.
  * Its session sees the beginning, so that a payment postpones its time-out.
+ *
+ * Payments and acknowledgements may follow such a packet. So while the node is
+ * short of memory, and at the end of its turn, it is skipped and refused if the
+ * protocol allows that.
  */
 #include "broker/net/connection_private.h"
 
@@ -57,6 +61,12 @@ static struct connection *owner_of(struct list *link)
     return container_of(link, struct connection_claim, link)->owner;
 }
 
+static bool lacks_headroom(const struct connection *c)
+{
+    uint32_t need = c->kept->need;
+    return need > SMALL_PACKET_BYTES && need > c->set->headroom / PACKET_COPIES;
+}
+
 /* `used` is what the buffers take, or have been promised. */
 static bool fits(struct connection *c, size_t used)
 {
@@ -65,7 +75,7 @@ static bool fits(struct connection *c, size_t used)
     if (cs->input_limit == 0) {
         return true;
     }
-    if (!small && c->kept->need > cs->headroom / PACKET_COPIES) {
+    if (lacks_headroom(c)) {
         return false;
     }
     return used + connection_growth(c) <=
@@ -73,11 +83,23 @@ static bool fits(struct connection *c, size_t used)
            (!list_empty(&cs->claims) && owner_of(cs->claims.next) == c);
 }
 
-static void note_unread(struct connection *c, bool lasts)
+/* For a connection that has a claim. If the first claim lacks headroom, no
+ * other gets its turn. */
+static bool waits_for_shortage(const struct connection *c)
 {
-    const struct connection_kept *k = c->kept;
-    session_note_unread(
-        c->session, bytes_of(k->bytes + k->start, k->len - k->start), lasts);
+    const struct connection *first = owner_of(c->set->claims.next);
+    return c->set->host->memory != SESSION_MEMORY_AMPLE &&
+           (lacks_headroom(c) || (first->starved && lacks_headroom(first)));
+}
+
+/* For a starved connection. */
+static void skip_or_wait(struct connection *c)
+{
+    if (!waits_for_shortage(c) || !connection_skip_packet(c)) {
+        const struct connection_kept *k = c->kept;
+        session_note_unread(c->session,
+                            bytes_of(k->bytes + k->start, k->len - k->start));
+    }
 }
 
 bool connection_may_grow(struct connection *c)
@@ -102,7 +124,7 @@ bool connection_may_grow(struct connection *c)
     counter_add(COUNTER_CLIENT_HELD_MEMORY, 1);
     c->starved = true;
     connection_set_reading(c);
-    note_unread(c, false);
+    skip_or_wait(c);
     return false;
 }
 
@@ -152,8 +174,11 @@ static void close_if_stalled(void *ctx, struct keepalive_item *item)
         return;
     }
     uint64_t now_ms = cs->host->now_ms;
-    bool overdue =
-        owner_of(cs->claims.next) == c && now_ms - cs->turn_began_ms >= TURN_MS;
+    bool overdue = !list_empty(&cs->claims) && owner_of(cs->claims.next) == c &&
+                   now_ms - cs->turn_began_ms >= TURN_MS;
+    if (overdue && c->starved && connection_skip_packet(c)) {
+        return;
+    }
     if (overdue || (!c->starved && (uint32_t)now_ms - c->seen_ms >= STALL_MS)) {
         counter_add(COUNTER_CLIENT_CLOSED_MEMORY, 1);
         session_disconnect(c->session, REASON_QUOTA_EXCEEDED);
@@ -161,17 +186,25 @@ static void close_if_stalled(void *ctx, struct keepalive_item *item)
     }
 }
 
-void connections_review_starved(struct connections *cs)
+static bool any_starved(struct connections *cs)
 {
-    bool any = false;
     LIST_FOREACH_LINK (link, &cs->claims) {
-        struct connection *c = owner_of(link);
-        any |= c->starved;
-        if (c->starved && c->state == CONNECTION_OPEN) {
-            note_unread(c, true);
+        if (owner_of(link)->starved) {
+            return true;
         }
     }
-    if (any) {
+    return false;
+}
+
+void connections_review_starved(struct connections *cs)
+{
+    LIST_FOREACH_SAFE (link, &cs->claims) {
+        struct connection *c = owner_of(link);
+        if (c->starved && c->state == CONNECTION_OPEN) {
+            skip_or_wait(c);
+        }
+    }
+    if (any_starved(cs)) {
         keepalive_foreach(&cs->wheel, close_if_stalled, cs);
     }
 }

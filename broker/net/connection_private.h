@@ -19,7 +19,9 @@ enum connection_state {
 /* Input that is not consumed: bytes[start..len). */
 struct connection_kept {
     uint32_t start, len, cap;
-    uint32_t need; /* size of the packet that is incomplete, 0: unknown */
+    /* Size of the packet that is incomplete, 0: unknown. While the connection
+     * skips, the bytes of that packet that are still to be discarded. */
+    uint32_t need;
     uint8_t bytes[];
 };
 
@@ -59,6 +61,7 @@ struct connection {
     bool stalled : 1;   /* no input while the peer does not read */
     bool throttled : 1; /* no input beyond client_bytes_rate */
     bool starved : 1;   /* no input until there is memory for its packet */
+    bool skips : 1;     /* a packet's payload; its head is kept */
     bool parting : 1;   /* that rate does not hold any more */
     bool finished : 1;  /* the stream's finish() was called */
     bool ended : 1;     /* the stream has said its last word */
@@ -132,6 +135,9 @@ bool connection_probe(struct connection *c); /* false: it did not read */
 /* Feeds what is kept. */
 void connection_feed_kept(struct connection *c);
 void connection_forget_kept(struct connection *c);
+/* Begins to discard the payload of its incomplete packet, which the session
+ * then refuses. False, without a change, if the session cannot do that. */
+bool connection_skip_packet(struct connection *c);
 /* What it adds to its set's beginner_bytes. */
 size_t connection_beginner_bytes(const struct connection *c);
 /* So much, if it is more, is kept elsewhere for a beginner. */
@@ -145,7 +151,7 @@ size_t connection_read_size(const struct connection *c, size_t size);
 /* Bytes by which the buffer of its incomplete packet must grow before a read.
  */
 size_t connection_growth(const struct connection *c);
-/* False: it is starved now. */
+/* False: it is starved now, or skips its packet. */
 bool connection_may_grow(struct connection *c);
 /* Its buffer has been freed or has shrunk. */
 void connection_forget_claim(struct connection *c);

@@ -114,8 +114,7 @@ struct replica {
     struct shortage_ledger shortage;
     struct {                     /* see pressure.c */
         struct u64map postponed; /* ids of time-outs */
-        struct u64map owners;    /* whose payments may wait unread */
-        uint64_t next_ms;        /* boot time at which both sets begin anew */
+        uint64_t next_ms;        /* boot time at which that set begins anew */
     } grace;
     struct {                   /* see tenants.h */
         struct quota_node node;

@@ -3,7 +3,6 @@
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/counter.h"
-#include "base/hash.h"
 #include "base/saturating.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/step.h"
@@ -12,24 +11,12 @@
 #include "broker/state/backlog/space_forecast.h"
 #include "broker/state/commands/payment_grace.h"
 #include "broker/state/model/clock.h"
-#include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/repeats.h"
 #include "broker/state/timeouts/timeout_names.h"
 
 /* A node postpones each time-out about once in this time. Refusals are
  * answered at once, so nothing else would pace those commands. */
 #define POSTPONE_INTERVAL_MS 1000U
-/* For payments that may wait behind an unread packet: how far ahead time-outs
- * are postponed, which allows for a reconnect, and how many are examined. */
-#define HIDDEN_AHEAD_MS     5000U
-#define HIDDEN_TIMEOUTS_MAX 16384U
-/* Every node keeps a moved message in memory until its next checkpoint. So a
- * pass moves this much of small messages, and as much of larger ones. With one
- * limit, a login's large messages would use up the turn of all others. */
-#define HIDDEN_BYTES_MAX   (8U << 20)
-#define HIDDEN_SMALL_BYTES 4096U
-/* To examine a stored message, the cluster thread reads all of it. */
-#define HIDDEN_READ_BYTES_MAX (256U << 20)
 
 /* NULL if none is pending. */
 static struct replica_proposal *newest_proposal(struct replica_proposals *all)
@@ -64,29 +51,20 @@ static bool disks_refuse_payments(const struct replica *r)
            (cluster_full(r->cluster) || !has_budget(r, DISK_PAYMENT));
 }
 
-/* Returns true if it proposed the move. Full disks have no room for that
- * command, and hold all named time-outs. */
-static bool postpone(struct replica *r, const struct delayed_view *timeout)
+/* Full disks have no room for the move, and hold all named time-outs. */
+static void postpone(struct replica *r, const struct timeout_name *name)
 {
+    struct delayed_view timeout;
     struct command move;
-    if (replica_has_quorum(r) && !machine_clock(r->machine)->frozen &&
-        !disks_refuse_payments(r) &&
-        payment_grace_plan(r->machine, timeout, replica_now_ms(r), &move) &&
-        u64map_put(&r->grace.postponed, timeout->id, r) == NULL) {
+    if (name->name.len > 0 && replica_has_quorum(r) &&
+        !machine_clock(r->machine)->frozen && !disks_refuse_payments(r) &&
+        timeout_name_find(r->machine, name, &timeout) &&
+        payment_grace_plan(r->machine, &timeout, replica_now_ms(r), &move) &&
+        u64map_put(&r->grace.postponed, timeout.id, r) == NULL) {
         struct buf out = {0};
         command_encode(&out, &move);
         replica_submit(r, buf_bytes(&out), NULL, NULL);
         buf_close(&out);
-        return true;
-    }
-    return false;
-}
-
-static void postpone_named(struct replica *r, const struct timeout_name *name)
-{
-    struct delayed_view v;
-    if (name->name.len > 0 && timeout_name_find(r->machine, name, &v)) {
-        (void)postpone(r, &v);
     }
 }
 
@@ -94,12 +72,7 @@ void replica_postpone_timeout(struct replica *r,
                               const struct command_publish *refused)
 {
     const struct timeout_name name = timeout_name_of_step(refused);
-    postpone_named(r, &name);
-}
-
-static uint64_t owner_key(struct delayed_owner owner)
-{
-    return hash_stable(owner.api, owner.name.p, owner.name.len);
+    postpone(r, &name);
 }
 
 void replica_take_unread(struct replica *r, struct exchange_unread *x)
@@ -109,62 +82,16 @@ void replica_take_unread(struct replica *r, struct exchange_unread *x)
     name.owner.name = reader_blob(&in);
     name.mount = reader_blob(&in);
     name.name = reader_blob(&in);
-    postpone_named(r, &name);
-    struct delayed_owner peers[TENANT_MEMBERS_MAX];
-    size_t count =
-        x->hides_payments ? tenant_peers(r->machine, name.owner, peers) : 0;
-    for (size_t i = 0; i < count; i++) {
-        (void)u64map_put(&r->grace.owners, owner_key(peers[i]), r);
-    }
+    postpone(r, &name);
     exchange_free(&x->item);
-}
-
-static bool may_have_hidden_payment(const struct replica *r,
-                                    const struct delayed_view *v)
-{
-    return v->name.len > 0 &&
-           u64map_get(&r->grace.owners, owner_key(delayed_owner_of(v))) != NULL;
-}
-
-/* One pass serves all owners, however many of their clients wait. */
-static void postpone_upcoming(struct replica *r)
-{
-    const struct delayed *delayed = machine_delayed(r->machine);
-    uint64_t until_ms = replica_now_ms(r) + HIDDEN_AHEAD_MS;
-    struct pair at = delayed_upcoming(delayed, (struct pair){0});
-    size_t small_bytes = 0;
-    size_t large_bytes = 0;
-    size_t read_bytes = 0;
-    for (unsigned n = 0; n < HIDDEN_TIMEOUTS_MAX && at.high <= until_ms &&
-                         read_bytes < HIDDEN_READ_BYTES_MAX;
-         n++) {
-        struct delayed_view v;
-        if (delayed_get(delayed, at.low, &v)) {
-            size_t size = message_parts_size(&v.message);
-            size_t *moved =
-                size <= HIDDEN_SMALL_BYTES ? &small_bytes : &large_bytes;
-            read_bytes += size;
-            if (*moved < HIDDEN_BYTES_MAX && may_have_hidden_payment(r, &v) &&
-                postpone(r, &v)) {
-                *moved += size;
-            }
-        }
-        at = delayed_upcoming(delayed, at);
-    }
 }
 
 static void grace_step(struct replica *r)
 {
-    if (r->grace.postponed.count + r->grace.owners.count == 0 ||
-        clock_boot_ms() < r->grace.next_ms) {
-        return;
+    if (r->grace.postponed.count > 0 && clock_boot_ms() >= r->grace.next_ms) {
+        r->grace.next_ms = clock_boot_ms() + POSTPONE_INTERVAL_MS;
+        u64map_close(&r->grace.postponed);
     }
-    r->grace.next_ms = clock_boot_ms() + POSTPONE_INTERVAL_MS;
-    u64map_close(&r->grace.postponed);
-    if (r->grace.owners.count > 0) {
-        postpone_upcoming(r);
-    }
-    u64map_close(&r->grace.owners);
 }
 
 void replica_shortage_step(struct replica *r)

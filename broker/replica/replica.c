@@ -756,7 +756,6 @@ void replica_destroy(struct replica *r)
     replica_routes_close(r);
     replica_calls_close(r);
     u64map_close(&r->grace.postponed);
-    u64map_close(&r->grace.owners);
     machine_destroy(r->machine);
     tables_view_close(r->view);
     access_unref(r->access);

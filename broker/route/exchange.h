@@ -133,12 +133,11 @@ struct exchange_command {
     struct buf command;
 };
 
-/* A client that could pay has a packet for which the node lacks memory. */
+/* A payment for which the node lacks memory. */
 struct exchange_unread {
     struct inbox_item item;
-    bool hides_payments; /* any time-out of its login may be paid behind it */
-    /* Three blobs: its user name, its mount point, and the name of the time-out
-     * that the packet cancels, which may be empty. */
+    /* Three blobs: the client's user name, its mount point, and the name of the
+     * time-out that the payment cancels. */
     struct buf texts;
 };
 

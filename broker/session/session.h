@@ -426,9 +426,16 @@ uint64_t session_idle_limit_ms(const struct session *s);
  * the connection closes after the flush. */
 void session_idle_expired(struct session *s);
 /* `start` is the beginning of the next packet, whose rest waits for memory. If
- * that holds up a payment, its time-out is postponed. Call it when the wait
- * begins, and with `lasts` once a second from then on. It may call hold(). */
-void session_note_unread(struct session *s, struct bytes start, bool lasts);
+ * it is a payment, its time-out is postponed. Call it when the wait begins, and
+ * once a second from then on. It may call hold(). */
+void session_note_unread(struct session *s, struct bytes start);
+/* If that packet can be refused without its payload, and without closing the
+ * connection, returns the number of bytes before the payload. Otherwise 0. */
+size_t session_skippable_head(const struct session *s, struct bytes start);
+/* Refuses it, once the caller has read and discarded the payload. `head` is
+ * those bytes. Unless *is_used is set, call it again after resume(). */
+enum session_verdict session_input_skipped(struct session *s, struct bytes head,
+                                           bool *is_used);
 /* The client has gone, but its messages wait or are paused. If this returns
  * true, hold() was called: keep the connection, and ask again after resume().
  */

@@ -1,7 +1,6 @@
 """Time-outs and payments on a cluster that is full."""
 import itertools
 import json
-import pathlib
 import re
 import time
 import unittest
@@ -15,6 +14,7 @@ from testlib.step_case import RETRY_LATER, StepCase, pairs, step
 from webserver import WebServer
 
 NAMES = "/mqtt/delayed/names/"
+PERSISTENT = {"clean": False, "expiry": 600}
 
 
 class FullCase(StepCase):
@@ -181,10 +181,13 @@ class UnreadCase(FullCase):
     LARGE = 15 << 20
     node_count, options = FullMemoryTest.node_count, FullMemoryTest.options
 
-    def begin_large(self, client, topic, **properties):
+    def large_packet(self, topic, qos=1, is_repeat=False, **properties):
         listed = pairs(**properties)
-        body = mqtt.text(topic) + b"\x7f\x01" + mqtt.varint(len(listed)) + listed
-        packet = mqtt.packet(mqtt.PUBLISH, 2, body + bytes(self.LARGE))
+        body = mqtt.text(topic) + (b"\x7f\x01" if qos else b"") + mqtt.varint(len(listed)) + listed
+        return mqtt.packet(mqtt.PUBLISH, is_repeat << 3 | qos << 1, body + bytes(self.LARGE))
+
+    def begin_large(self, client, topic, **properties):
+        packet = self.large_packet(topic, **properties)
         client.send(packet[:400000])
         return packet[400000:]
 
@@ -231,63 +234,96 @@ class UnreadPaymentTest(UnreadCase):
 
 
 @unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
-class HiddenPaymentTest(UnreadCase):
+class OverduePacketTest(UnreadCase):
+    def test_it_is_refused_at_the_end_of_its_turn(self):
+        shop = self.connect()
+        shop.sock.settimeout(30 + PATIENCE_S)
+        began = time.monotonic()
+        shop.send(self.large_packet("pictures"))
+        self.assert_refused(shop.next_answer(), RETRY_LATER, "memory_limit")
+        self.assertGreater(time.monotonic() - began, 29)
+        self.assertEqual(step(shop, "small").reason, 0x10)
+
+
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class RefusedPacketTest(UnreadCase):
+    """At the memory limit, a large message must not hold up the packets after it."""
     options = ("tenant_share 100", "shared_group $queue/paid declared=true")
 
-    def test_payments_may_wait_behind_another_packet(self):
-        """Also the first payment of a connection, as after a reconnect."""
-        shop, other = self.connect(username="shop"), self.connect(username="other")
-        for client in shop, other:
-            step(client, "$delayed/1h;id=order/close")
+    def setUp(self):
+        super().setUp()
+        shortages.set_memory_limit([self.node], "1GiB")
+        self.shop = self.connect()
+        wait_until(lambda: step(self.shop, "$delayed/1h;id=order/close").reason == 0, PATIENCE_S,
+                   "the node accepts messages")
+
+    def assert_no_memory(self, answer):
+        self.assert_refused(answer, RETRY_LATER, "memory_limit")
+
+    def test_a_payment_follows_large_messages(self):
+        step(self.shop, "$delayed/1h;id=soon/close")
         shortages.exhaust_memory([self.node])
-        for login in "shop", "other":
-            self.make_due("order", login)
-        self.begin_large(shop, "pictures")
-        self.assertEqual(self.outcome("order", "shop"), "postponed")
-        self.assertEqual(self.outcome("order", "other"), "fired")
+        self.make_due("soon")
+        for qos in 0, 1, 2:
+            self.shop.send(self.large_packet("pictures", qos))
+        self.shop.publish("paid", "x", 1, wait=False,
+                          properties=pairs(delayed_cancel="soon", dedup_id="soon"))
+        for kind in mqtt.PUBACK, mqtt.PUBREC:
+            answer = self.shop.next_answer()
+            self.assertEqual(answer.kind, kind)
+            self.assert_no_memory(answer)
+        if self.shop.next_answer().reason != 0:
+            self.assertEqual(self.outcome("soon"), "postponed")
 
-
-@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
-class LargeTimeoutsTest(UnreadCase):
-    options = ("tenant_share 100",)
-
-    def used_bytes(self):
-        status = pathlib.Path(f"/proc/{self.node.process.pid}/status").read_text(encoding="utf-8")
-        return int(re.search(r"RssAnon:\s+(\d+)", status)[1]) << 10
-
-    def test_postponing_does_not_load_them_all_into_memory(self):
-        shop, count, payload = self.connect(), 300, bytes(1 << 20)
-        due = time.monotonic() + 15
-        for i in range(count):
-            delay_ms = max(int((due - time.monotonic()) * 1000), 1000)
-            self.assertEqual(step(shop, f"$delayed/{delay_ms}ms;id=o{i}/close", payload).reason, 0)
+    def test_a_large_payment_postpones_its_time_out(self):
         shortages.exhaust_memory([self.node])
-        self.node.wait_for_checkpoint()
-        before = peak = self.used_bytes()
-        self.begin_large(shop, "pictures")
-        while time.monotonic() < due:
-            peak = max(peak, self.used_bytes())
-            time.sleep(0.02)
-        self.assertLess(peak - before, count * len(payload) // 2)
+        self.make_due("order")
+        self.shop.send(self.large_packet("paid", delayed_cancel="order", dedup_id="order"))
+        self.assert_no_memory(self.shop.next_answer())
+        self.assertEqual(self.outcome("order"), "postponed")
 
-
-@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
-class SmallTimeoutTest(UnreadCase):
-    options = ("tenant_share 100",)
-
-    def test_it_is_postponed_after_the_large_ones_of_another_login(self):
-        bulk, shop = self.connect(username="bulk"), self.connect(username="shop")
-        names = [f"o{i}" for i in range(120)]
-        for name in names:
-            self.assertEqual(step(bulk, f"$delayed/1h;id={name}/close", bytes(1 << 20)).reason, 0)
-        step(shop, "$delayed/1h;id=order/close")
+    def test_the_answer_waits_for_the_end_of_the_packet(self):
         shortages.exhaust_memory([self.node])
-        for name in names:
-            self.make_due(name, "bulk")
-        self.make_due("order", "shop")
-        for client in bulk, shop:
-            self.begin_large(client, "pictures")
-        self.assertEqual(self.outcome("order", "shop"), "postponed")
+        packet = self.large_packet("pictures")
+        self.shop.send(packet[:-1])
+        self.assertIsNone(self.shop.receive(1))
+        self.shop.send(packet[-1:])
+        self.assert_no_memory(self.shop.next_answer())
+
+    def test_a_refusal_frees_a_recorded_packet_id(self):
+        """After a reconnect, the client repeats an accepted message without DUP."""
+        def send_small(client, payload):
+            client.send(mqtt.packet(mqtt.PUBLISH, 4, mqtt.text("once") + b"\x7f\x01\0" + payload))
+            return client.next_answer().reason
+
+        reader = self.connect()
+        reader.subscribe("once", 2)
+        first = self.connect(client_id="exact", **PERSISTENT)
+        self.assertEqual(send_small(first, b"first"), 0)
+        self.assertEqual(reader.message().payload, b"first")
+        second = self.connect(client_id="exact", **PERSISTENT)
+        shortages.exhaust_memory([self.node])
+        second.send(self.large_packet("once", 2))
+        self.assert_no_memory(second.next_answer())
+        shortages.set_memory_limit([self.node], "1GiB")
+        wait_until(lambda: send_small(second, b"next") == 0, PATIENCE_S, "it is accepted")
+        self.assertEqual(reader.message().payload, b"next")
+
+    def test_packets_that_cannot_be_refused_wait_and_hold_up_no_other(self):
+        old = self.connect(version=4)
+        exact = self.connect(client_id="repeats", **PERSISTENT)
+        shortages.exhaust_memory([self.node])
+        packets = {old: mqtt.packet(mqtt.PUBLISH, 2, mqtt.text("t") + b"\0\1" + bytes(self.LARGE)),
+                   exact: self.large_packet("t", 2, is_repeat=True)}
+        for client, packet in packets.items():
+            client.send(packet[:400000])
+        self.shop.send(self.large_packet("pictures"))
+        self.assert_no_memory(self.shop.next_answer())
+        shortages.set_memory_limit([self.node], "1GiB")
+        wait_until(lambda: step(self.shop, "paid").reason == 0, PATIENCE_S, "the shortage ends")
+        for client, packet in packets.items():
+            client.send(packet[400000:])
+            self.assertLess(client.next_answer().reason or 0, 0x80)
 
 
 if __name__ == "__main__":

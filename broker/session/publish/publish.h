@@ -10,5 +10,9 @@
 
 int publish_take(struct session *s, const struct packet_header *h,
                  struct bytes body);
+/* The same for a PUBLISH whose payload was discarded for lack of memory. `head`
+ * is its variable header. */
+int publish_refuse_skipped(struct session *s, const struct packet_header *h,
+                           struct bytes head);
 
 #endif

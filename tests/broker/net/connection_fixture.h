@@ -1,6 +1,6 @@
 /* Connections without a broker: a session made for the purpose, whose packets
- * are 'E' echo, 'C' echo and close, 'Q' close without a word, 'H' hold, each
- * followed by four bytes of length and a body. */
+ * are 'E' echo, 'C' echo and close, 'Q' close without a word, 'H' hold, 'S' may
+ * be skipped, each followed by four bytes of length and a body. */
 #ifndef TESTS_NET_CONNECTION_FIXTURE_H
 #define TESTS_NET_CONNECTION_FIXTURE_H
 
@@ -30,7 +30,7 @@ struct session {
     bool expired;
     bool stranger; /* is not let in */
     size_t kept;   /* of its CONNECT */
-    unsigned writable;
+    unsigned writable, skipped;
     size_t packets, bytes;
     struct session **where; /* cleared at the end */
 };
@@ -113,8 +113,22 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
     return SESSION_MORE;
 }
 
-void session_note_unread(struct session *s, struct bytes start, bool lasts)
+void session_note_unread(struct session *s, struct bytes start)
 {
+}
+
+size_t session_skippable_head(const struct session *s, struct bytes start)
+{
+    return start.p[0] == 'S' ? 5 : 0;
+}
+
+enum session_verdict session_input_skipped(struct session *s, struct bytes head,
+                                           bool *is_used)
+{
+    cr_assert(head.len == 5 && head.p[0] == 'S');
+    *is_used = true;
+    s->skipped++;
+    return SESSION_MORE;
 }
 
 bool session_postpones_end(struct session *s)

@@ -255,6 +255,39 @@ Test(connection, a_packet_that_is_held_midway_of_a_large_one_waits)
     close(fd);
 }
 
+static void put_in_pieces(int fd, struct bytes all, size_t piece)
+{
+    for (size_t at = 0; at < all.len; at += piece) {
+        put(fd, all.p + at, all.len - at < piece ? all.len - at : piece);
+        turn();
+    }
+    turn();
+}
+
+Test(connection, a_shortage_skips_exactly_one_packet)
+{
+    int fd = open_one(NULL);
+    put_packet(fd, 'E', 0);
+    turn();
+    cs.input_limit = 1 << 20;
+    cs.headroom = 0;
+    host.memory = SESSION_MEMORY_TIGHT;
+    struct buf b = {0};
+    add_packet(&b, 'S', 70000);
+    add_packet(&b, 'S', 90001);
+    add_packet(&b, 'E', 10);
+    unsigned rounds = 0;
+    for (size_t piece = 997; piece < 20000; piece += 3001) {
+        put_in_pieces(fd, buf_bytes(&b), piece);
+        rounds++;
+        cr_assert_eq(newest->skipped, 2 * rounds);
+        cr_assert_eq(newest->bytes, 10 * (size_t)rounds);
+        cr_assert(cs.input_bytes == 0 && list_empty(&cs.claims));
+    }
+    buf_close(&b);
+    close(fd);
+}
+
 /* ---- ends */
 
 Test(connection, what_was_said_last_is_read_by_the_peer)
