@@ -507,6 +507,8 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
         replica_copy_result(&b->results[i], &results[at]);
         if (results[at].quota != NULL) {
             add_cause(b, i, results[at].quota);
+        } else if (results[at].shortage != NULL) {
+            add_cause_text(b, i, results[at].shortage);
         } else if (results[at].reason_count != 0) {
             b->results[i].has_counts = true;
             b->results[i].cause = (uint32_t)b->causes.len + 1;

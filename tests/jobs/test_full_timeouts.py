@@ -58,6 +58,31 @@ class FullBacklogTest(FullCase):
         self.assertEqual(payloads[backlog:], [b"%d" % i for i in range(1, 300)])
 
 
+class RefusalTextTest(FullCase):
+    options = ("max_queue_disk 8000000", "max_queue_head_messages 16",
+               "shared_group $queue/paid max_messages=1", "shared_group $queue/full declared=true",
+               "shared_group $queue/second declared=true")
+
+    def test_a_refusal_names_the_limit_of_a_queue(self):
+        shop = self.connect()
+        step(shop, "$delayed/1h;id=order/close")
+        self.assertEqual(step(shop, "paid").reason, 0)
+        for properties in {}, {"delayed_cancel": "order", "dedup_id": "order"}:
+            self.assert_refused(step(shop, "paid", **properties), RETRY_LATER, "max_messages")
+        status, body = self.node.api("/api/v5/publish", "POST",
+                                     {"topic": "paid", "payload": "x", "qos": 1})
+        self.assertEqual(status, 503)
+        self.assertIn("max_messages", body["reason"])
+
+    def test_a_refusal_says_that_other_backlogs_count(self):
+        shop, device = self.connect(), self.connect(client_id="away", **PERSISTENT)
+        device.subscribe("away", 1)
+        device.close()
+        for topic in "full", "second", "away":
+            self.fill(lambda _, topic=topic: step(shop, topic, bytes(20000)).reason)
+        self.assert_refused(step(shop, "away", bytes(20000)), RETRY_LATER, "all backlogs together")
+
+
 class LoweredLimitTest(FullCase):
     options = ("max_queue_disk 8000000", "tenant_share 100")
 

@@ -196,6 +196,10 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     /* Whether only full queues matched depends on the node, so it must not
      * decide whether a packet id is stored. */
     result->reason = r.reason;
+    if (r.refuser != 0) {
+        result->shortage = "a queue is at a limit, such as max_messages or "
+                           "max_bytes; consume its jobs, or raise the limit";
+    }
     if (r.lacks_group || r.is_ambiguous) {
         step_refuse(result, r.lacks_group ? STEP_NO_GROUP : STEP_SET_AMBIGUOUS);
     }

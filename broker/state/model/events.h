@@ -209,7 +209,8 @@ struct machine_result {
     /* The bound of a tenant that explains 0x97, or NULL. Valid until the next
      * apply. */
     const struct quota_refusal *quota;
-    /* A static text, if the node has refused it for lack of disk or memory. */
+    /* A static text that explains 0x97 otherwise, or NULL: a queue's own limit,
+     * or a lack of disk or memory. */
     const char *shortage;
 };
 /* Completes the result of a PUBLISH with what happened at its durable

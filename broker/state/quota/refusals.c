@@ -118,6 +118,9 @@ char *quota_refusal_text(const struct quota_refusal *refusal)
                                                      : info->shared);
     }
     quota_put_amount(&text, refusal->bound, refusal->gauge.bound);
+    if (source == QUOTA_OF_CLUSTER && refusal->bound == QUOTA_BACKLOG) {
+        buf_add_str(&text, " for all backlogs together");
+    }
     buf_add(&text, ")", sizeof ")");
     return (char *)text.data;
 }

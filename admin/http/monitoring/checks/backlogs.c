@@ -87,7 +87,8 @@ static void advise(struct finding *f, const struct backlog_survey *s,
     finding_command(f, "avocetctl slow");
     finding_advise(f, "find the queues that are behind");
     finding_command(f, "avocetctl queues list");
-    finding_advise(f, "start their consumers; a declared queue misses nothing");
+    finding_advise(f, "start their consumers, and replay or delete their dead "
+                      "letters; a declared queue misses nothing");
     if (concerns_cluster) {
         finding_advise(f, "to gain time, enlarge the disks, and raise "
                           "max_queue_disk if you have set it");
