@@ -89,6 +89,7 @@ struct connections {
     /* Input buffers: see connection_memory.c. */
     size_t input_bytes, input_limit; /* limit 0: none */
     size_t headroom;        /* what the node has left below memory_limit */
+    uint64_t ample_ms;      /* when the node's memory was last seen ample */
     struct list claims;     /* waiting for a larger buffer; oldest first */
     uint64_t turn_began_ms; /* since when the first of them is first */
     uint64_t recheck_ms;    /* when they are examined in any case */

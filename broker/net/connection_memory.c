@@ -10,9 +10,8 @@
  * large one also waits, even in first place, until the node has room for that.
  * Its session sees the beginning, so that a payment postpones its time-out.
  *
- * Payments and acknowledgements may follow such a packet. So while the node is
- * short of memory, and at the end of its turn, it is skipped and refused if the
- * protocol allows that.
+ * Payments may follow such a packet. So if the lack of memory lasts, it is
+ * skipped and refused, unless its session objects.
  */
 #include "broker/net/connection_private.h"
 
@@ -30,7 +29,8 @@
  * memory_limit. */
 #define PACKET_COPIES 4u
 #define RECHECK_MS    20u
-/* A client is disconnected after these times. */
+/* A client is disconnected after these times. A shortage that lasts as long as
+ * the first is more than a burst. */
 #define STALL_MS 5000u  /* without progress */
 #define TURN_MS  30000u /* in first place */
 
@@ -83,20 +83,31 @@ static bool fits(struct connection *c, size_t used)
            (!list_empty(&cs->claims) && owner_of(cs->claims.next) == c);
 }
 
-/* For a connection that has a claim. If the first claim lacks headroom, no
- * other gets its turn. */
-static bool waits_for_shortage(const struct connection *c)
+/* If the first claim lacks headroom, no other gets its turn. */
+static bool is_first_stuck(const struct connections *cs)
 {
-    const struct connection *first = owner_of(c->set->claims.next);
-    return c->set->host->memory != SESSION_MEMORY_AMPLE &&
-           (lacks_headroom(c) || (first->starved && lacks_headroom(first)));
+    if (list_empty(&cs->claims)) {
+        return false;
+    }
+    const struct connection *first = owner_of(cs->claims.next);
+    return first->starved && lacks_headroom(first);
+}
+
+static bool shortage_lasts(const struct connections *cs)
+{
+    uint64_t now_ms = cs->host->now_ms;
+    return (cs->host->memory != SESSION_MEMORY_AMPLE &&
+            now_ms - cs->ample_ms >= STALL_MS) ||
+           (is_first_stuck(cs) && now_ms - cs->turn_began_ms >= TURN_MS);
 }
 
 /* For a starved connection. */
-static void skip_or_wait(struct connection *c)
+static void skip_or_wait(struct connection *c, bool lasts)
 {
-    if (!waits_for_shortage(c) || !connection_skip_packet(c)) {
-        const struct connection_kept *k = c->kept;
+    const struct connection_kept *k = c->kept;
+    bool skips = lasts && k->need > SMALL_PACKET_BYTES &&
+                 (lacks_headroom(c) || is_first_stuck(c->set));
+    if (!skips || !connection_skip_packet(c)) {
         session_note_unread(c->session,
                             bytes_of(k->bytes + k->start, k->len - k->start));
     }
@@ -124,7 +135,7 @@ bool connection_may_grow(struct connection *c)
     counter_add(COUNTER_CLIENT_HELD_MEMORY, 1);
     c->starved = true;
     connection_set_reading(c);
-    skip_or_wait(c);
+    skip_or_wait(c, shortage_lasts(cs));
     return false;
 }
 
@@ -174,11 +185,8 @@ static void close_if_stalled(void *ctx, struct keepalive_item *item)
         return;
     }
     uint64_t now_ms = cs->host->now_ms;
-    bool overdue = !list_empty(&cs->claims) && owner_of(cs->claims.next) == c &&
-                   now_ms - cs->turn_began_ms >= TURN_MS;
-    if (overdue && c->starved && connection_skip_packet(c)) {
-        return;
-    }
+    bool overdue =
+        owner_of(cs->claims.next) == c && now_ms - cs->turn_began_ms >= TURN_MS;
     if (overdue || (!c->starved && (uint32_t)now_ms - c->seen_ms >= STALL_MS)) {
         counter_add(COUNTER_CLIENT_CLOSED_MEMORY, 1);
         session_disconnect(c->session, REASON_QUOTA_EXCEEDED);
@@ -198,10 +206,11 @@ static bool any_starved(struct connections *cs)
 
 void connections_review_starved(struct connections *cs)
 {
+    bool lasts = shortage_lasts(cs);
     LIST_FOREACH_SAFE (link, &cs->claims) {
         struct connection *c = owner_of(link);
         if (c->starved && c->state == CONNECTION_OPEN) {
-            skip_or_wait(c);
+            skip_or_wait(c, lasts);
         }
     }
     if (any_starved(cs)) {

@@ -231,6 +231,9 @@ static void share_budget(struct worker *w)
     w->host.memory = !tight         ? SESSION_MEMORY_AMPLE
                      : used < limit ? SESSION_MEMORY_TIGHT
                                     : SESSION_MEMORY_EXHAUSTED;
+    if (!tight) {
+        w->connections.ample_ms = w->host.now_ms;
+    }
 }
 
 static void on_wake(evutil_socket_t fd, short what, void *arg)

@@ -285,9 +285,38 @@ class RefusedPacketTest(UnreadCase):
     def assert_no_memory(self, answer):
         self.assert_refused(answer, RETRY_LATER, "memory_limit")
 
+    def begin_lasting_shortage(self):
+        shortages.exhaust_memory([self.node])
+        probe = self.connect()
+        probe.send(self.large_packet("pictures"))
+        self.assert_no_memory(probe.next_answer())
+
+    def test_a_result_before_an_acknowledgement_waits(self):
+        worker = self.connect()
+        worker.subscribe("$queue/work", 1)
+        self.shop.subscribe("reply", 1)
+        step(self.shop, "work")
+        job = worker.expect(mqtt.PUBLISH)
+        self.begin_lasting_shortage()
+        packet = self.large_packet("reply")
+        worker.send(packet[:400000])
+        time.sleep(1.5)
+        shortages.set_memory_limit([self.node], "1GiB")
+        worker.send(packet[400000:])
+        worker.ack(mqtt.PUBACK, job.id)
+        self.assertEqual(worker.next_answer().reason, 0)
+        self.assertEqual(len(self.shop.message().payload), self.LARGE)
+
+    def test_a_message_over_the_size_limit_is_not_invited_again(self):
+        self.call(200, "PUT", "/configs", {"message_size_limit": self.LARGE - 1})
+        self.addCleanup(self.call, 200, "PUT", "/configs", {"message_size_limit": 0})
+        shortages.exhaust_memory([self.node])
+        self.shop.send(self.large_packet("pictures"))
+        self.assert_refused(self.shop.next_answer(), RETRY_LATER, "message_size_limit")
+
     def test_a_payment_follows_large_messages(self):
         step(self.shop, "$delayed/1h;id=soon/close")
-        shortages.exhaust_memory([self.node])
+        self.begin_lasting_shortage()
         self.make_due("soon")
         for qos in 0, 1, 2:
             self.shop.send(self.large_packet("pictures", qos))

@@ -272,6 +272,7 @@ Test(connection, a_shortage_skips_exactly_one_packet)
     cs.input_limit = 1 << 20;
     cs.headroom = 0;
     host.memory = SESSION_MEMORY_TIGHT;
+    cs.ample_ms = host.now_ms - 5000;
     struct buf b = {0};
     add_packet(&b, 'S', 70000);
     add_packet(&b, 'S', 90001);
@@ -286,6 +287,59 @@ Test(connection, a_shortage_skips_exactly_one_packet)
     }
     buf_close(&b);
     close(fd);
+}
+
+/* Returns the peer's end. Its packet lacks headroom if it is large. */
+static int begin_skippable(size_t size)
+{
+    int fd = open_one(NULL);
+    put_packet(fd, 'E', 0);
+    turn();
+    struct buf b = {0};
+    add_packet(&b, 'S', size);
+    put_in_pieces(fd, bytes_of(b.data, 18000), 6000);
+    buf_close(&b);
+    return fd;
+}
+
+static bool newest_skips(void)
+{
+    const struct connection *c = newest->peer.connection;
+    return c->skips;
+}
+
+Test(connection, a_brief_shortage_skips_nothing)
+{
+    own_clock = true;
+    cs.input_limit = 1 << 20;
+    host.memory = SESSION_MEMORY_TIGHT;
+    cs.ample_ms = host.now_ms;
+    int fd = begin_skippable(70000);
+    host.now_ms += 4999;
+    connections_review_starved(&cs);
+    cr_assert_not(newest_skips());
+    host.now_ms += 1;
+    connections_review_starved(&cs);
+    cr_assert(newest_skips());
+    close(fd);
+}
+
+Test(connection, an_overdue_turn_skips_all_large_packets_and_no_small_one)
+{
+    own_clock = true;
+    cs.input_limit = 1000;
+    int fds[] = {begin_skippable(70000), begin_skippable(70000), 0};
+    const struct connection *second = newest->peer.connection;
+    fds[2] = begin_skippable(60000);
+    host.now_ms += 29999;
+    connections_review_starved(&cs);
+    cr_assert_not(second->skips);
+    host.now_ms += 1;
+    connections_review_starved(&cs);
+    cr_assert(second->skips && !newest_skips());
+    for (size_t i = 0; i < 3; i++) {
+        close(fds[i]);
+    }
 }
 
 /* ---- ends */
