@@ -187,6 +187,18 @@ class ActionsTest(BusyCase):
         self.browser.run("openGate()")
         self.refresh()
 
+    def test_a_slow_dialog_does_not_open_after_a_click_on_another_page(self):
+        self.api(group("$queue/slow"), "PUT", {"declared": True})
+        self.publish("slow", 1)
+        for label in "Purge queue", "Edit policy":
+            with self.subTest(label):
+                self.go("groups/%24queue%2Fslow")
+                self.wait(".top button", label)
+                self.browser.run(HOLD_REQUESTS, "%2Fslow")
+                self.click(".top button", label)
+                self.leave_while_held()
+                self.assertEqual(self.browser.texts("dialog"), [])
+
     def test_the_search_for_all_matches_ends_with_its_page(self):
         self.make_letters("searched", 3)
         self.go("letters/%24queue%2Fsearched?topic=searched")

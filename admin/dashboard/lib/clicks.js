@@ -37,4 +37,20 @@ for (const type of ["click", "submit", "pointerdown"]) addEventListener(type, ()
 
 /** False from leavePage() until the user acts again. What an earlier page still asks for is then unwanted. */
 export const hasActedHere = () => actedHere;
-export const leavePage = () => actedHere = false;
+
+let pagesLeft = 0;
+export function leavePage() {
+  actedHere = false;
+  pagesLeft++;
+}
+
+/**
+ * For what a dialog needs before it opens. If the user leaves the page meanwhile, the result never comes.
+ * @template T
+ * @param {Promise<T>} promise
+ * @returns {Promise<T>}
+ */
+export function onThisPage(promise) {
+  const before = pagesLeft;
+  return promise.then((value) => pagesLeft === before ? value : new Promise(() => {}));
+}

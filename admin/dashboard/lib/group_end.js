@@ -1,5 +1,6 @@
 /** The dialogs that delete a group without members, or move its jobs. Both show a dry run first. */
 import * as api from "./api.js";
+import {onThisPage} from "./clicks.js";
 import {h} from "./dom.js";
 import {number} from "./format.js";
 import {t} from "./text.js";
@@ -26,7 +27,7 @@ export function endGroupDialog({subscription, policy: {declared}}, verb) {
     location.hash = "#/groups";
   };
   const preview = async () => {
-    const answer = await send(true);
+    const answer = await onThisPage(send(true));
     dialog({
       title,
       body: [

@@ -1,5 +1,6 @@
 // The dialog that declares a queue or edits a policy. An empty field stores nothing, and shows its default.
 import * as api from "./api.js";
+import {onThisPage} from "./clicks.js";
 import {h, setText} from "./dom.js";
 import {bytes, duration, number} from "./format.js";
 import {quantity} from "./quantity.js";
@@ -203,10 +204,11 @@ export const policyDialog = (subscription, done) => attempt(async () => {
     const current = await load(name.value);
     await store(current, form.draft(current));
   };
-  let state = subscription ? await load(subscription) :
-                             {name: UNNAMED, stored: {}, effective: (await predict(UNNAMED, {})).policy};
+  let state = subscription ?
+    await onThisPage(load(subscription)) :
+    {name: UNNAMED, stored: {}, effective: (await onThisPage(predict(UNNAMED, {}))).policy};
   form.fill(state);
-  await showDefaults();
+  await onThisPage(showDefaults());
   dialog({
     title: subscription ?? t("policy.new"),
     wide: true,

@@ -1,5 +1,6 @@
 // The dialogs that show, schedule, move and delete time-outs. A change that fires one at once asks first.
 import * as api from "./api.js";
+import {onThisPage} from "./clicks.js";
 import {h, setText} from "./dom.js";
 import {FieldError} from "./form.js";
 import {dayAndTime, duration, when} from "./format.js";
@@ -108,7 +109,7 @@ export function cancelDialog(message, done) {
 
 /** @param {Timeout} message */
 export async function openTimeout(message, done) {
-  const one = await whilePending(message, api.get);
+  const one = await onThisPage(whilePending(message, api.get));
   dialog({
     title: one.topic,
     wide: true,
@@ -210,7 +211,12 @@ export async function cancelAllDialog(selection, done) {
     } while (cursor);
     say(t("delayed.cancelled", {n}), "good");
   };
-  const values =
-    {n: await countDue(selection), from: dayAndTime(selection.due_from), to: dayAndTime(selection.due_to), topic: selection.topic || "#"};
+  const count = await onThisPage(countDue(selection));
+  const values = {
+    n: count,
+    from: dayAndTime(selection.due_from),
+    to: dayAndTime(selection.due_to),
+    topic: selection.topic || "#"
+  };
   confirm(t("delayed.cancel.all"), t("delayed.cancel.span", values), t("delayed.cancel.all"), () => attempt(cancel).then(done));
 }

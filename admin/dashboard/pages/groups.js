@@ -1,5 +1,6 @@
 import * as api from "../lib/api.js";
 import {meter} from "../lib/chart.js";
+import {onThisPage} from "../lib/clicks.js";
 import {h, patch, put} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {endGroupDialog} from "../lib/group_end.js";
@@ -42,7 +43,7 @@ async function reportPurge(subscription) {
 
 /** With the queue's mark, it purges only the jobs that the question counts, also if it is confirmed twice. */
 const drain = (subscription, done) => attempt(async () => {
-  const {depth: n, purge_mark: until} = await api.get(pathOf(subscription));
+  const {depth: n, purge_mark: until} = await onThisPage(api.get(pathOf(subscription)));
   if (!n) return say(t("jobs.waiting.none"));
   const path = `${pathOf(subscription)}/drain${api.query(until ? {until, max_messages: n} : {})}`;
   confirm(
