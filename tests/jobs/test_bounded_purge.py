@@ -42,7 +42,8 @@ class PurgeTest(PurgeCase):
         self.publish(MANY, "old" * 300)
         self.assertNotIn("purge_mark", self.get(self.queue))
         self.publish(50, "later")
-        self.assertIn("omit max_messages", self.purge(f"?max_messages={MANY}", 409)["message"])
+        self.assertRegex(self.purge(f"?max_messages={MANY}", 409)["message"],
+                         "^0 jobs were purged; .*omit max_messages")
         self.expect_left(MANY + 50, "old" * 300)
         self.purge(f"?max_messages={MANY + 50}")
         self.assertEqual(self.get(self.queue)["depth"], 0)

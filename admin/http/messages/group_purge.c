@@ -49,9 +49,11 @@ static void end_round(struct request *q, struct job *j)
     }
     if (s->reason == COMMAND_DRAIN_ON_DISK) {
         request_error(q, 409, "CONFLICT",
-                      "%llu jobs wait, and those on disk can only be purged "
-                      "all at once; to purge the whole queue, omit "
-                      "max_messages, or run avocetctl queues purge",
+                      "%llu jobs were purged; %llu jobs wait, and those on "
+                      "disk can only be purged all at once; to purge the "
+                      "whole queue, omit max_messages, or run avocetctl "
+                      "queues purge",
+                      (unsigned long long)q->deleted,
                       (unsigned long long)s->id);
         return;
     }
