@@ -105,11 +105,11 @@ static bool shortage_lasts(const struct connections *cs)
 static void skip_or_wait(struct connection *c, bool lasts)
 {
     const struct connection_kept *k = c->kept;
-    bool skips = lasts && k->need > SMALL_PACKET_BYTES &&
-                 (lacks_headroom(c) || is_first_stuck(c->set));
-    if (!skips || !connection_skip_packet(c)) {
-        session_note_unread(c->session,
-                            bytes_of(k->bytes + k->start, k->len - k->start));
+    session_note_unread(c->session,
+                        bytes_of(k->bytes + k->start, k->len - k->start));
+    if (lasts && k->need > SMALL_PACKET_BYTES &&
+        (lacks_headroom(c) || is_first_stuck(c->set))) {
+        (void)connection_skip_packet(c);
     }
 }
 

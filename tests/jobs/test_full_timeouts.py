@@ -292,7 +292,7 @@ class RefusedPacketTest(UnreadCase):
         self.assert_no_memory(probe.next_answer())
 
     def test_a_result_before_an_acknowledgement_waits(self):
-        worker = self.connect()
+        worker = self.connect(properties=pairs(job_requests="true"))
         worker.subscribe("$queue/work", 1)
         self.shop.subscribe("reply", 1)
         step(self.shop, "work")
@@ -330,11 +330,12 @@ class RefusedPacketTest(UnreadCase):
             self.assertEqual(self.outcome("soon"), "postponed")
 
     def test_a_large_payment_postpones_its_time_out(self):
-        shortages.exhaust_memory([self.node])
+        self.begin_lasting_shortage()
         self.make_due("order")
-        self.shop.send(self.large_packet("paid", delayed_cancel="order", dedup_id="order"))
-        self.assert_no_memory(self.shop.next_answer())
+        rest = self.begin_large(self.shop, "paid", delayed_cancel="order", dedup_id="order")
         self.assertEqual(self.outcome("order"), "postponed")
+        self.shop.send(rest)
+        self.assert_no_memory(self.shop.next_answer())
 
     def test_the_answer_waits_for_the_end_of_the_packet(self):
         shortages.exhaust_memory([self.node])
