@@ -208,7 +208,7 @@ class Cluster(harness.Cluster):
     def allow(self, everything):
         """Or all but w9/#; nodes that run hear of it by SIGHUP."""
         with open(self.rights + ".new", "w") as f:
-            f.write("topic readwrite #\n")
+            f.write("topic readwrite #\ntopic read $stream/#\n")
             if not everything:
                 f.write("topic deny w9/#\n")
         os.replace(self.rights + ".new", self.rights)
