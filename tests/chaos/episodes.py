@@ -262,7 +262,7 @@ class Episode(Round):
                     workload.peak.wait(60)
                     time.sleep(self.random.uniform(0, 0.3))
                     self.inject(fault, nodes, majority, self.random.uniform(0, 2))
-                    self.wait_for_return()
+                    self.wait_for_return(workload)
                 elif fault:
                     self.inject(fault, nodes, majority, self.seconds, workload.prolong_fault)
                 if fault in (None, restart):
@@ -270,7 +270,7 @@ class Episode(Round):
             finally:
                 workload.stopping.set()
             if fault is not restart:
-                self.wait_for_return()
+                self.wait_for_return(workload)
             running.result()
         if self.described["faults"]:
             time.sleep(WATCH_S if self.seconds > FULL_SIZE_S else SHORT_WATCH_S)
@@ -286,7 +286,7 @@ class Episode(Round):
                 "sick": [n.number for n in nodes], **fields,
                 "state_bytes": max(n.stored_bytes() for n in self.cluster.nodes)})
 
-    def wait_for_return(self):
+    def wait_for_return(self, workload):
         try:
             deadline = time.monotonic() + RETURN_S
             for node in self.cluster.nodes:
@@ -294,6 +294,8 @@ class Episode(Round):
                     assert node.alive(), "I14: node %d ended: %s" % (node.number, node.tail())
                     assert time.monotonic() < deadline, "run: node %d is still out %d s after " \
                         "the fault" % (node.number, RETURN_S)
+                    if workload.make_room_for_snapshot():  # the fault lasts until it fits
+                        self.described["faults"][-1]["healed"] = now()
                     time.sleep(0.05)
         finally:
             for fault in self.described["faults"]:

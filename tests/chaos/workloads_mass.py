@@ -96,6 +96,11 @@ class Workload:
     def prolong_fault(self):
         """The fault is healed only when this returns. It is called from another thread."""
 
+    def make_room_for_snapshot(self):
+        """A workload that leaves no room for a second copy of its data follows the alarm
+        snapshot_no_space here. True while that alarm is raised."""
+        return False
+
     def verify(self):
         for name in self.fleet[::-max(1, len(self.fleet) // SAMPLES)]:
             if name != self.fleet[0] or self.ordered:  # else watch() has read it

@@ -118,6 +118,16 @@ class Stored(Workload):
         elif time.monotonic() - self.advanced > STANDSTILL_S:
             raise Failure("I23: the worker finished no job for %d s" % STANDSTILL_S)
 
+    def make_room_for_snapshot(self):
+        if not any(alarm["name"].startswith("snapshot_no_space")
+                   for alarm in self.api.get("/alarms")["data"]):
+            return False
+        while self.fillers > 0:
+            self.fillers -= 1
+            self.api.call("DELETE /mqtt/retainer/message/{topic}",
+                          "stored/filler/%d" % self.fillers, allow=(404,))
+        return True
+
     # ---- the checks
 
     def expect_all(self, what, promised, found):
