@@ -52,17 +52,19 @@ class AlarmTest(DurationCase):
 
         group = "$share/shop/jobs"
         self.start()
-        for _ in range(6):
+        disconnect()
+        first_at = self.clock.now()
+        for _ in range(4):  # the pause before each delivery doubles: these take 14 s
             disconnect()
-        self.clock.advance(MINUTE - MARGIN_S)
+        self.advance_to(first_at + MINUTE - MARGIN_S)
         disconnect()
         self.assertIsNone(self.cluster.group(group)["crash_loop"])
-        self.clock.advance(MARGIN_S)
+        self.advance_to(first_at + MINUTE + MARGIN_S)
         disconnect()
         lost_at = self.clock.now()
         job, = self.rows(group_path(group) + "/messages")
         lost = self.eventually(lambda: self.cluster.group(group)["crash_loop"], "the field")
-        self.assertEqual((lost["msgid"], lost["disconnects"]), (job["msgid"], 8))
+        self.assertEqual((lost["msgid"], lost["disconnects"]), (job["msgid"], 7))
         alarm = self.eventually(lambda: self.cluster.alarms().get("job_crash_loop/" + group),
                                 "the alarm")
         self.assertIn(job["msgid"], alarm["message"])

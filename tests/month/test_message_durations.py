@@ -54,7 +54,7 @@ class QueueTest(DurationCase):
         self.abandon_jobs(subscription=SHARED)
         self.assert_lasts(HOUR, lambda: self.unfinished(SHARED))
         self.assertEqual([row["reason"] for row in self.letters(SHARED)], ["no_consumer"])
-        self.assert_lasts(14 * DAY - MARGIN_S, lambda: self.letters(SHARED), late_s=BATCH_S)
+        self.assert_lasts(14 * DAY - MARGIN_S, lambda: self.rows("dead_letters"), late_s=BATCH_S)
 
     def test_refusal_after_the_last_member(self):
         self.ctl(f"queues set '{QUEUE}' declared=false max_messages=2")
@@ -148,7 +148,7 @@ class TimeoutTest(DurationCase):
     def test_repeat_that_leaves_a_time_out_pending(self):
         for expected in ("accepted", "duplicate"):
             self.clock.advance(HOUR)
-            self.publish("$delayed/30d;id=order/close")
+            self.publish("$delayed/30d;id=order;once=false/close")
             self.assertEqual(self.pay(), expected)
         self.assert_lasts(DAY, lambda: self.severity("timeout_left_pending") == "notice")
 
