@@ -181,13 +181,13 @@ class SlowAlarmTest(unittest.TestCase):
             first.api("/api/v5" + RULES + "/all", "DELETE")
             wait_until(lambda: name not in alarms(odd), 60, "the alarm ends")
 
-    def test_the_default_qos_of_http_passes_a_pause(self):
+    def test_qos_0_over_http_passes_a_pause(self):
         node = self.enterContext(Cluster(1)).nodes[0]
         node.api("/api/v5" + group("$queue/jobs"), "PUT", {"paused": True})
         worker = mqtt.Client(node.mqtt)
         self.addCleanup(worker.close)
         worker.subscribe("$queue/jobs", 1)
-        node.api("/api/v5/publish", "POST", {"topic": "jobs", "payload": "x"})
+        node.api("/api/v5/publish", "POST", {"topic": "jobs", "payload": "x", "qos": 0})
         self.assertIn('"$queue/jobs"', await_alarm(node, "usage_mistake/qos0_unlimited"))
 
     def test_the_audit_list_says_that_it_omits_a_node(self):
