@@ -66,7 +66,18 @@ int env_error(int rc)
 
 int env_begin(struct env *e, unsigned flags, MDB_txn **out)
 {
-    return env_error(mdb_txn_begin(e->mdb, NULL, flags, out));
+    int rc = mdb_txn_begin(e->mdb, NULL, flags, out);
+    /* LMDB gives up after a failed write of its meta page. That overwrites a
+     * block, which needs free space only with copy-on-write. */
+    if (rc == MDB_PANIC) {
+        fatal("storage",
+              "%s: a commit could not be completed, so this node stops; that "
+              "happens on a full disk with copy-on-write, and loses no "
+              "acknowledged message; free space, or check the disk, and start "
+              "the node again",
+              e->file);
+    }
+    return env_error(rc);
 }
 
 int env_db(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi *out)
@@ -352,7 +363,7 @@ static void avoid_copy_on_write(const struct env *e)
     }
     if (dir_file_is_copied(e->lock_fd, ENV_DATA_FILE)) {
         log_warning("storage",
-                    "%s uses copy-on-write, so consumers can stop when the "
+                    "%s uses copy-on-write, so this node can stop when the "
                     "disk is full; stop the node, run chattr +C on a new "
                     "directory, copy the data directory's contents into it "
                     "with cp -a --reflink=never, and let it replace the old one",

@@ -22,7 +22,8 @@ int env_copy_compact(struct env *e, int fd);
 /* Where compaction writes that copy; env_open() removes a leftover. */
 #define ENV_COPY_FILE "data.mdb.compact"
 
-/* As mdb_txn_begin(), mdb_dbi_open(), mdb_txn_commit(), with our codes. */
+/* As mdb_txn_begin(), mdb_dbi_open(), mdb_txn_commit(), with our codes.
+ * env_begin() ends the process if a failed commit has made `e` unusable. */
 int env_begin(struct env *e, unsigned flags, MDB_txn **out);
 int env_db(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi *out);
 int env_commit(MDB_txn *txn);

@@ -9,11 +9,12 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 from harness import Cluster, wait_until
 from test_disk_bounds import MIB, gauge
 from test_slow_nodes import use_faulty_disk
 from test_storage import fill_disk, small_disk
-from testlib.incident import declare, get, jobs, submit, volume, worker
+from testlib.incident import declare, jobs, submit, volume, worker
 from tier import deep_only
 
 COPY_ON_WRITE = "uses copy-on-write"
@@ -99,9 +100,11 @@ class FileSystemTest(unittest.TestCase):
         self.drain(file_system(volume(self.node), "btrfs", 400))
 
     @deep_only
-    def test_older_files_on_btrfs_survive_and_get_a_remedy(self):
+    def test_older_files_on_btrfs_lose_nothing_and_get_a_remedy(self):
+        """The node stops if the space ends just before LMDB's meta page."""
+        sent = jobs("job", 2000, 4000)
         with file_system(volume(self.node), "btrfs", 400), self.cluster:
-            self.store(jobs("job", 2000, 4000))
+            self.store(sent)
             self.node.terminate()
             for store in volume(self.node, "data/state"), volume(self.node, "data/log"):
                 store.rename(old := store.with_suffix(".copy"))
@@ -112,9 +115,17 @@ class FileSystemTest(unittest.TestCase):
             self.node.start()
             self.node.wait_serving(30)
             self.assertEqual(self.node.log_count(COPY_ON_WRITE), 2)
-            fill_disk(self.node)
-            self.assertIsNotNone(worker(self.node).message())
-            get(self.node, "/status")
+            balloon = fill_disk(self.node)
+            with contextlib.suppress(mqtt.Closed, OSError):
+                self.assertEqual(worker(self.node).message(ack=False).payload, sent[0])
+            self.node.process.terminate()
+            if self.node.wait_ended() != 0:
+                self.assertIn("full disk with copy-on-write", self.node.tail())
+            pathlib.Path(balloon).unlink()
+            self.node.start()
+            self.node.wait_serving(30)
+            client = worker(self.node)
+            self.assertCountEqual([client.message().payload for _ in sent], sent)
 
     def test_space_that_fallocate_does_not_reserve_is_not_counted(self):
         use_faulty_disk(self.node, {"FAULTY_DISK_NO_RESERVE": "1"})
