@@ -214,11 +214,11 @@ class RefreshTest(BusyCase):
     @tier.deep_only
     def test_a_dead_node_is_seen_while_a_button_has_the_focus(self):
         nodes = self.enterContext(Cluster(3, options=PATIENCE)).nodes
-        self.browser.size(*LAPTOP)
         first = self.browser.driver.current_window_handle
         self.browser.driver.switch_to.new_window("tab")
         self.addCleanup(self.browser.driver.switch_to.window, first)
         self.addCleanup(self.browser.driver.close)
+        self.browser.size(*LAPTOP)  # each tab has its own
         self.browser.driver.get(f"http://127.0.0.1:{nodes[0].http}/#/nodes")
         self.wait("input[name=password]").send_keys(PASSWORD, Keys.ENTER)
         self.browser.run(test_queues.WATCH_REQUESTS)
