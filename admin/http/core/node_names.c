@@ -7,6 +7,7 @@
 #include "broker/session/system.h"
 #include "cluster/connected.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #define NAME_TIMEOUT_MS   500u
@@ -42,6 +43,7 @@ static uint64_t members_named(struct http *h, struct bytes name)
     uint64_t nodes = 0;
     for (size_t i = 0; i < h->status.member_count; i++) {
         uint64_t id = h->status.members[i].id;
+        assert(id <= CLUSTER_NODES_MAX);
         if (bytes_equal_str(name, node_configured_name(h, id, scratch))) {
             nodes |= CLUSTER_NODE_BIT(id);
         }
