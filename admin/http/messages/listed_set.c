@@ -4,6 +4,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/sets.h"
 
+#include <assert.h>
 #include <string.h>
 
 void listed_set_put(struct buf *rows, struct machine *m, uint64_t id)
@@ -26,7 +27,9 @@ void listed_set_read(json_t *object, struct reader *rows)
     }
     json_object_set_new(object, "job_set_name", json_bytes(reader_blob(rows)));
     struct job_set_counts counts;
-    memcpy(&counts, reader_bytes(rows, sizeof counts).p, sizeof counts);
+    struct bytes encoded = reader_bytes(rows, sizeof counts);
+    assert(encoded.len == sizeof counts); /* listed_set_put() wrote them */
+    memcpy(&counts, encoded.p, sizeof counts);
     json_object_set_new(object, "job_set", listed_set_counts_json(&counts));
 }
 
