@@ -5,6 +5,8 @@
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/unforwarded.h"
 
+#include <assert.h>
+
 #define EARLY_BYTES_MAX (16U << 20)
 #define OUTPUT_BYTES_MAX                                                       \
     (PEER_ANSWERED_MAX / 2) /* QoS 0 is dropped beyond it */
@@ -207,6 +209,7 @@ static void forward_qos0(struct pair *p, struct transfer *t)
 static struct transfer *translate(struct pair *p, enum side from,
                                   const struct message_parts *source)
 {
+    assert(from == SIDE_LOCAL || from == SIDE_REMOTE);
     struct relay *r = &p->relay;
     struct message_parts parts = *source;
     const char *error = NULL;
