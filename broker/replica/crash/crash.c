@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "broker/state/ground/command_name.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -150,10 +149,15 @@ static void on_crash(int sig, siginfo_t *info, void *context)
 
 /* ---- starting */
 
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
 /* Parses ".NUMBER", and returns the rest, or NULL. */
 static const char *parse_part(uint32_t *out, const char *text)
 {
-    if (text[0] != '.' || !isdigit((unsigned char)text[1])) {
+    if (text[0] != '.' || !is_digit(text[1])) {
         return NULL;
     }
     char *end = NULL;
@@ -167,7 +171,7 @@ const char *crash_place_parse(struct command_place *out, const char *text)
     char *end = NULL;
     errno = 0;
     *out = (struct command_place){.index = strtoull(text, &end, 10)};
-    if (!isdigit((unsigned char)text[0]) || errno != 0 || out->index == 0) {
+    if (!is_digit(text[0]) || errno != 0 || out->index == 0) {
         return NULL;
     }
     text = parse_part(&out->number, end);
