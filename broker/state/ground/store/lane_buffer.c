@@ -46,6 +46,7 @@ void lane_buffers_init(struct lane_buffers *b)
 static struct journal_page *page_at(const struct lane_buffers *b,
                                     struct list *link)
 {
+    assert(link != NULL);
     return link == &b->pages ? NULL
                              : container_of(link, struct journal_page, link);
 }
@@ -69,7 +70,6 @@ void lane_buffers_close(struct lane_buffers *b)
 static struct journal_page *open_page(struct lanes *ls, size_t value_length)
 {
     struct lane_buffers *b = &ls->buffers;
-    assert(b->pages.prev != NULL);
     struct journal_page *page = page_at(b, b->pages.prev);
     if (page == NULL ||
         page->length + ENTRY_HEADER_BYTES + value_length > JOURNAL_PAGE_BYTES) {
