@@ -248,8 +248,11 @@ static int read_fields(struct http_settings *out, const json_t *settings,
     *out = (struct http_settings){
         .json = settings, .method = "POST", .concurrency = CONCURRENCY_DEFAULT};
     if (sink_fields_read(fields, common_count + own_count, settings, error) !=
-            0 ||
-        check_url("url", out->url, error) != 0 ||
+        0) {
+        return -1;
+    }
+    assert(out->url != NULL); /* a required field */
+    if (check_url("url", out->url, error) != 0 ||
         check_lists(out, error) != 0 ||
         oauth2_settings_read(&out->oauth2, oauth2, error) != 0 ||
         check_authorization(out, error) != 0) {
