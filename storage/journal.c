@@ -353,6 +353,7 @@ int journal_open(struct journal **out, const struct journal_file *file,
     if (rc != 0) {
         return rc;
     }
+    assert(fd >= 0); /* dir_error() never returns 0 */
     struct journal *j = journal_new(fd, file, generation, sync);
     while (rc == 0 && j->offset < JOURNAL_BYTES) {
         rc = load_frame(j);
