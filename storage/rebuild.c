@@ -6,6 +6,7 @@
 #include "storage/pages.h"
 #include "storage/table_format.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -111,6 +112,7 @@ static int check_named(void *ctx, struct bytes name, struct bytes value)
 static int note_database(void *ctx, struct bytes name, struct bytes value)
 {
     struct rebuild *r = ctx;
+    assert(r != NULL);
     for (struct database *d = r->databases; d < r->databases + DATABASES; d++) {
         if (bytes_equal_str(name, d->name) && value.len == sizeof d->tree &&
             !d->listed) {
