@@ -8,8 +8,8 @@
 #define PAGE_ENTRIES 64U
 
 struct page {
-    uint32_t number; /* 0: it is closed */
     uint64_t first;  /* its entries are the hashes of consecutive numbers */
+    uint32_t number; /* 0: it is closed */
     uint8_t count;
 };
 
@@ -31,7 +31,7 @@ static uint64_t hash_of(uint64_t n)
 static void fill(struct page *page, uint64_t first)
 {
     *page =
-        (struct page){tag_index_open_page(&tags, page), first, PAGE_ENTRIES};
+        (struct page){first, tag_index_open_page(&tags, page), PAGE_ENTRIES};
     for (uint64_t n = first; n < first + PAGE_ENTRIES; n++) {
         tag_index_add(&tags, hash_of(n), page->number);
     }
