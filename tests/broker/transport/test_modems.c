@@ -136,6 +136,7 @@ Test(modems, several_records_take_one_system_call)
     cr_assert_eq(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, pair), 0);
     int fd = connection_of(newest)->stream.fd;
     int original = dup(fd);
+    cr_assert_geq(original, 0);
     cr_assert_eq(dup2(pair[0], fd), fd);
     static uint8_t data[30000];
     outbox_add(newest->peer.out, data, sizeof data);
