@@ -9,6 +9,7 @@
 #include "broker/session/step.h"
 #include "broker/state/model/machine_internal.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -178,6 +179,7 @@ static void produce(struct sets_run *run, struct mq_node *n, unsigned queue,
 static void end_previous_group(const struct sets_run *run, struct mq_node *n,
                                unsigned queue)
 {
+    assert(queue < SETS_QUEUES);
     const struct group *g = sets_group(run, queue, SETS_PREVIOUS);
     if (g == NULL || g->life.handover.active) {
         return;
