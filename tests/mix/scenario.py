@@ -127,10 +127,12 @@ def read_stream(api, name, receiver):
 
 
 def delete_refused_requests(api):
-    """A request that was refused without an answer, as at QoS 0, is kept but never replayed."""
+    """A request that was refused without an answer, as at QoS 0, is kept but never replayed. Nor
+    is a message that was delivered, but not retained."""
     route = ending.letters_route("$misaddressed")
-    for letter in api.rows(route, reason="bad_request"):
-        api.call("DELETE " + route, id=letter["id"])
+    for reason in "bad_request", "not_retained":
+        for letter in api.rows(route, reason=reason):
+            api.call("DELETE " + route, id=letter["id"])
 
 
 def missing_after_replay(world):
