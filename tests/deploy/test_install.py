@@ -79,7 +79,7 @@ class InstallTest(PackageCase):
 
         worker = f"mosquitto_sub {LOGIN} -q 1 -t '$queue/jobs/#' -W 60"
         b.run(worker + " -h a.test -E")
-        self.assertEqual(b.run(f"mosquitto_pub {LOGIN} -q 1 -t '$delayed/1h;id=x/later' -n"), "")
+        self.assertEqual(b.run(f"mosquitto_pub {LOGIN} -q 1 -t '$delayed/1h;id=x/later' -m x"), "")
         a.run("avocetctl cluster transfer 1 || avocetctl cluster status | grep 'leader avocet@a'")
         d = self.boot("d")
         self.init("d.test", "b.test", "c.test")
