@@ -156,7 +156,8 @@ class Group(Receiver):
 
     @property
     def declared(self):
-        return self.policy.get("declared", True)
+        is_in_memory = self.name.startswith("$share") and self.policy.get("durable") is False
+        return self.policy.get("declared", not is_in_memory)
 
     def is_bounded(self):
         return self.policy.keys() & {"max_messages", "max_bytes"} or self.model.limits & {
