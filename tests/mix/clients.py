@@ -192,7 +192,9 @@ class Consumer(Client):
 
     def note_subscribed(self, receiver):
         self.subscribed.add(receiver)
-        receiver.exists |= self.user != GUEST
+        # MQTT 3.1 also acknowledges a denied subscription, as to another tenant's queue.
+        may_be_denied = self.version == 3 and "tenant" in getattr(receiver, "policy", {})
+        receiver.exists |= self.user != GUEST and not may_be_denied
 
     def close(self):
         super().close()

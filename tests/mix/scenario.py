@@ -126,17 +126,17 @@ def read_stream(api, name, receiver):
             receiver.completed.add(receiver.receive(row["topic"], payload))
 
 
-def delete_refused_requests(api):
-    """A request that was refused without an answer, as at QoS 0, is kept but never replayed. Nor
-    is a message that was delivered, but not retained."""
+def delete_unreplayable(api):
+    """Such as a denied time-out, or a message that was delivered but not retained. If one of them
+    was promised, its receivers miss it."""
     route = ending.letters_route("$misaddressed")
-    for reason in "bad_request", "not_retained":
-        for letter in api.rows(route, reason=reason):
+    for letter in api.rows(route):
+        if not letter["replayable"]:
             api.call("DELETE " + route, id=letter["id"])
 
 
 def missing_after_replay(world):
-    delete_refused_requests(world.api)
+    delete_unreplayable(world.api)
     ending.replay(world.api)
     for stream in world.receivers(Stream):
         read_stream(world.api, stream.name, stream)
