@@ -31,7 +31,8 @@ struct cluster_pressure {
     uint64_t ours_or_free;           /* disk bytes, at the last measurement */
     bool busy, behind, memory_low;
     _Atomic enum cluster_refusal refusal;
-    uint64_t refusal_node, full_nodes;
+    uint64_t refusal_node;
+    struct cluster_shortages disk_shortages, memory_shortages;
     _Atomic bool paused;
 };
 

@@ -76,6 +76,19 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     }
 }
 
+static void note_shortage(struct cluster_pressure *p,
+                          const struct pressure_decision *d)
+{
+    bool begins = d->refusal != p->refusal;
+    if (d->refusal == CLUSTER_REFUSES_DISK) {
+        p->disk_shortages.count += begins;
+        p->disk_shortages.nodes = d->full_nodes;
+    } else if (d->refusal == CLUSTER_REFUSES_MEMORY) {
+        p->memory_shortages.count += begins;
+        p->memory_shortages.nodes = CLUSTER_NODE_BIT(d->refusal_node);
+    }
+}
+
 static void decide(struct cluster *c)
 {
     struct cluster_pressure *p = &c->pressure;
@@ -104,7 +117,7 @@ static void decide(struct cluster *c)
                         : "is near its memory_limit");
     }
     p->refusal_node = d.refusal_node;
-    p->full_nodes = d.full_nodes;
+    note_shortage(p, &d);
     atomic_store_explicit(&p->refusal, d.refusal, memory_order_relaxed);
     atomic_store_explicit(&p->paused, d.paused, memory_order_relaxed);
 }
@@ -141,7 +154,8 @@ void cluster_pressure_status(const struct cluster *c,
         snapshots_no_space(c->snapshots) ? CLUSTER_NODE_BIT(c->self.id) : 0;
     out->refusal = p->refusal;
     out->refusal_node = p->refusal_node;
-    out->full_nodes = p->full_nodes;
+    out->disk_shortages = p->disk_shortages;
+    out->memory_shortages = p->memory_shortages;
     out->disk = (struct cluster_disk){
         .capacity = p->verdict.capacity,
         .used = u->state.used + u->log.used,

@@ -242,6 +242,12 @@ struct cluster_progress {
     bool current;            /* it has applied what the leader has committed */
 };
 
+/* Refusals for one cause. They can be too brief for a status to show them. */
+struct cluster_shortages {
+    uint64_t count; /* that have begun since the node started */
+    uint64_t nodes; /* that cause the present or the last one, bit per id */
+};
+
 struct cluster_status {
     uint64_t id;
     enum cluster_role role;
@@ -269,7 +275,7 @@ struct cluster_status {
     struct cluster_health health; /* empty while no leader answers */
     enum cluster_refusal refusal;
     uint64_t refusal_node; /* a node that causes the refusal, else 0 */
-    uint64_t full_nodes;   /* all whose disks cause it, bit per id */
+    struct cluster_shortages disk_shortages, memory_shortages;
     struct cluster_disk disk;
     struct cluster_stores stores;
     /* Listed nodes that this empty node waits for before it founds a cluster,

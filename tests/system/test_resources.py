@@ -1,6 +1,7 @@
 """A cluster that runs out of disk or memory refuses new messages, lets
 consumers drain, and recovers by itself."""
 import os
+import signal
 import subprocess
 import unittest
 
@@ -176,6 +177,44 @@ class MemoryTest(Recovery):
             self.drain_and_recover(c.nodes[2], retained)
             wait_until(lambda: "memory_full" not in alarms(c.nodes[0]), 30,
                        "the alarm ends")
+
+
+class BriefShortageTest(unittest.TestCase):
+    """A node checks its alarms once a second, and these shortages are shorter."""
+
+    def assert_alarm_follows(self, node, name, begin, end):
+        p = mqtt.Client(node.mqtt, "p", version=5, timeout=30)
+        for _ in range(2):
+            wait_until(lambda: name not in alarms(node), 30, "the alarm ends")
+            begin()
+            wait_until(lambda: publish(p, "x", b"x", True) == QUOTA_EXCEEDED, 10, "a refusal")
+            end()
+            self.assertIn("avocet1@", wait_until(lambda: alarms(node).get(name), 10, "the alarm"))
+
+    @unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
+    def test_a_brief_lack_of_memory_raises_the_alarm(self):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            retain = mqtt.Client(node.mqtt, "filler", version=5, timeout=30)
+            for i in range(600):
+                self.assertLess(publish(retain, "kept/%d" % i, bytes(SIZE), True), 0x80)
+            with open(node.config) as f:
+                usual = f.read()
+
+            def reload(text):
+                with open(node.config, "w") as f:
+                    f.write(text)
+                node.process.send_signal(signal.SIGHUP)
+            self.assert_alarm_follows(node, "memory_full",
+                                      lambda: reload(usual + "memory_limit 64MiB\n"),
+                                      lambda: reload(usual))
+
+    def test_a_briefly_full_disk_raises_the_alarm(self):
+        c = Cluster(1)
+        node = c.nodes[0]
+        with small_disk(data(node), 200), c:
+            self.assert_alarm_follows(node, "disk_full", lambda: fill_disk(node),
+                                      lambda: os.remove(data(node, "balloon")))
 
 
 class AddressSpaceTest(unittest.TestCase):

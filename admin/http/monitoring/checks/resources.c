@@ -13,16 +13,18 @@
 
 #define SIZE_TEXT(bytes) units_format_size(bytes, (char[UNITS_TEXT_SIZE]){0})
 
-static const char *refusing_node(struct http *h, char scratch[32])
+/* Has one begun since the previous check? It may have ended already. */
+static bool has_begun(const struct cluster_shortages *shortages, uint64_t *seen)
 {
-    uint64_t node = h->status.refusal_node;
-    return node_name(h, node != 0 ? node : http_self(h), scratch);
+    bool is_new = shortages->count != *seen;
+    *seen = shortages->count;
+    return is_new;
 }
 
 static void report_full_disks(struct resource_checks *c, struct http *h,
                               struct findings *out)
 {
-    uint64_t nodes = h->status.full_nodes;
+    uint64_t nodes = h->status.disk_shortages.nodes;
     struct buf names = {0};
     char scratch[32];
     CLUSTER_FOREACH_NODE (id, nodes) {
@@ -54,7 +56,8 @@ static void check_disk(struct resource_checks *c, struct http *h,
                        struct findings *out)
 {
     const struct cluster_disk *disk = &h->status.disk;
-    if (h->status.refusal == CLUSTER_REFUSES_DISK) {
+    if (has_begun(&h->status.disk_shortages, &c->disk_shortages) ||
+        h->status.refusal == CLUSTER_REFUSES_DISK) {
         report_full_disks(c, h, out);
     }
     if (disk->low ||
@@ -83,7 +86,9 @@ static void check_memory(struct resource_checks *c, struct http *h,
                          counter_sum(COUNTER_CLIENT_CLOSED_MEMORY) +
                          counter_sum(COUNTER_SUBSCRIBE_REFUSED_MEMORY),
                      alarm_kinds[ALARM_MEMORY].lasts_ms);
-    char scratch[32];
+    const struct cluster_shortages *shortages = &h->status.memory_shortages;
+    bool is_full = has_begun(shortages, &c->memory_shortages) ||
+                   h->status.refusal == CLUSTER_REFUSES_MEMORY;
     if (refused || used >= limit / 100 * BUDGET_RELAXED_PERCENT) {
         struct finding *f = findings_add(
             out, ALARM_MEMORY, NO_SUBJECT,
@@ -95,16 +100,18 @@ static void check_memory(struct resource_checks *c, struct http *h,
             tenant_holders_text(&c->holders, QUOTA_MEMORY));
         finding_advise(
             f, "raise memory_limit, or remove retained messages and sessions");
-        if (h->status.refusal_node == http_self(h)) {
+        if (shortages->nodes == CLUSTER_NODE_BIT(http_self(h))) {
             finding_caused_by(f, ALARM_MEMORY_FULL, NO_SUBJECT);
         }
     }
-    if (h->status.refusal == CLUSTER_REFUSES_MEMORY) {
+    if (is_full) {
+        uint64_t node = (uint64_t)__builtin_ctzll(shortages->nodes);
+        char scratch[32];
         struct finding *f =
             findings_add(out, ALARM_MEMORY_FULL, NO_SUBJECT,
                          "node %s is at its memory limit, so messages that "
                          "must be stored are refused; consumers continue%s",
-                         refusing_node(h, scratch),
+                         node_name(h, node, scratch),
                          tenant_holders_text(&c->holders, QUOTA_MEMORY));
         finding_advise(f, "raise memory_limit in that node's configuration "
                           "file and reload it, or remove retained messages "

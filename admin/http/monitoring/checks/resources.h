@@ -12,6 +12,7 @@
 struct resource_checks {
     struct backlog_checks backlogs;
     struct counter_watch memory;
+    uint64_t disk_shortages, memory_shortages; /* at the previous check */
     struct tenant_holders holders;
 };
 
