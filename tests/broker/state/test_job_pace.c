@@ -1,5 +1,6 @@
 /* Windows, allowances, recalls and returns of a durable group's members. */
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_defaults.h"
 #include "tests/broker/state/job_world.h"
 
 TestSuite(job_pace, .init = world_open, .fini = world_close);
@@ -111,6 +112,43 @@ Test(job_pace, qos_2_limits_the_allowance_with_a_time_out)
 Test(job_pace, a_persistent_member_gets_its_allowance_at_qos_2)
 {
     cr_assert_eq(held_with("", 2, true), 60);
+}
+
+static void use_shared_queues(void)
+{
+    f->at.level = SHARED_QUEUES_LEVEL;
+    fixture_expire(f);
+    cr_assert_not(fixture_setting(f, SHARE_DEFAULTS_SETTING, "true").ignored);
+}
+
+static struct share_job first_job(void)
+{
+    const struct group_member *m =
+        container_of(the_group()->members.next, struct group_member, link);
+    return groups_job_of(
+        container_of(m->entries.next, const struct group_entry, link));
+}
+
+Test(job_pace, qos_2_does_not_limit_a_group_that_is_durable_by_default)
+{
+    use_shared_queues();
+    struct member *a = join(0, 2, false);
+    publish_to("t/a", 120, 2);
+    pace(a, 40, 60, false);
+    reload();
+    cr_assert(the_group()->durable);
+    cr_assert_eq(a->count, 60);
+    cr_assert_not(first_job().fragile);
+
+    set_policy(""); /* declares it */
+    cr_assert(first_job().fragile);
+    while (a->count > GROUP_FRAGILE_JOBS) {
+        size_t before = a->count;
+        ack(a, 0);
+        cr_assert_eq(a->count, before - 1);
+    }
+    ack(a, 0);
+    cr_assert_eq(a->count, GROUP_FRAGILE_JOBS);
 }
 
 Test(job_pace, a_gated_group_reserves_nothing_beyond_the_window)

@@ -24,7 +24,7 @@
  * many jobs, or its Receive Maximum if that is lower. */
 #define GROUP_AFFINITY_JOBS 20U
 /* A member holds at most this many jobs that its node's failure would turn into
- * dead letters, unless `prefetch` is set. */
+ * dead letters, unless `prefetch` is set. See also limits_qos2() in pace.c. */
 #define GROUP_FRAGILE_JOBS 20U
 /* A group's refusals lapse this long after the first one, or after the last one
  * that renews a lapsed refusal. */

@@ -105,12 +105,20 @@ static uint32_t allowance(const struct group_member *m)
     return jobs;
 }
 
+/* Whether speed gives way to keeping the dead letters of a failure few. A group
+ * that is durable only by default must be as fast as one in memory, where the
+ * same failure loses those jobs. */
+static bool limits_qos2(const struct share_policy *p)
+{
+    return !p->redeliver_qos2 && !p->durable_by_default;
+}
+
 /* A persistent session without a time-out completes QoS 2 when it resumes. */
 static bool is_at_qos2_limit(const struct group_member *m)
 {
     const struct share_policy *p = &m->group->policy;
     return m->assigned_qos2 >= GROUP_FRAGILE_JOBS && prefetch_of(m) == 0 &&
-           !p->redeliver_qos2 && (!m->durable || p->ack_timeout_s != 0);
+           limits_qos2(p) && (!m->durable || p->ack_timeout_s != 0);
 }
 
 bool groups_member_window_is_open(const struct group_member *m)
@@ -211,7 +219,7 @@ struct share_job groups_job_of(const struct group_entry *e)
     struct share_job job = groups_job_terms(e->member);
     const struct share_policy *p = &e->group->policy;
     job.fragile = p->has_defaults && e->handed == 2 && !e->member->durable &&
-                  !p->redeliver_qos2;
+                  limits_qos2(p);
     job.id = e->row.key;
     job.number = e->number;
     job.attempt = e->deliveries;
