@@ -151,6 +151,28 @@ Test(job_pace, qos_2_does_not_limit_a_group_that_is_durable_by_default)
     cr_assert_eq(a->count, GROUP_FRAGILE_JOBS);
 }
 
+Test(job_pace, a_persistent_member_limits_qos_2_in_such_a_group)
+{
+    use_shared_queues();
+    struct member *a = join(0, 2, false);
+    publish_to("t/a", 120, 2);
+    struct member *b = join(1, 2, true);
+    pace(a, 40, 60, false);
+    cr_assert_eq(a->count, GROUP_FRAGILE_JOBS);
+    cr_assert(first_job().fragile);
+    reload();
+
+    close_member(b, 0, true);
+    cr_assert_eq(a->count, GROUP_FRAGILE_JOBS);
+    (void)open_member(1, false); /* ends that session */
+    cr_assert_eq(a->count, 60);
+    reload();
+
+    (void)join(2, 1, true);
+    ack(a, 0);
+    cr_assert_eq(a->count, 59);
+}
+
 Test(job_pace, a_gated_group_reserves_nothing_beyond_the_window)
 {
     cr_assert_eq(held_with("max_inflight=100", 1, false), 40);

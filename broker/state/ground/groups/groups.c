@@ -490,6 +490,20 @@ void groups_member_set(struct group_member *m, const struct group_member *o)
     m->claims = m->jobs.claim != 0 ? m->claims : 0; /* as in its row */
 }
 
+/* The first durable member and the last one change what the others may hold at
+ * QoS 2 (pace.c). */
+static void count_durable_member(struct group *g, bool was, bool is)
+{
+    bool had_any = g->durable_members > 0;
+    assert(had_any || !was);
+    g->durable_members += (size_t)is - (size_t)was;
+    if (g->policy.durable_by_default && had_any != (g->durable_members > 0)) {
+        LIST_FOREACH_LINK (it, &g->members) {
+            groups_member_review(container_of(it, struct group_member, link));
+        }
+    }
+}
+
 void groups_member_link(struct groups *gs, struct group *g,
                         struct group_member *m)
 {
@@ -517,6 +531,7 @@ void groups_member_link(struct groups *gs, struct group *g,
     void *before = u64map_put(&gs->members, m->row.key, m);
     assert(before == NULL);
     groups_member_serves_changed(m);
+    count_durable_member(g, false, m->durable);
 }
 
 void groups_member_set_session(struct groups *gs, struct group_member *m,
@@ -567,10 +582,12 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);
         groups_leaving_end(gs, m);
+        bool was_durable = m->durable;
         gs->subscribed[m->durable][m->qos]--;
         groups_member_set(m, options);
         gs->subscribed[m->durable][m->qos]++;
         groups_member_serves_changed(m);
+        count_durable_member(g, was_durable, m->durable);
     } else {
         m = member_new(gs, g, id, options);
     }
@@ -641,6 +658,7 @@ void groups_leave(struct groups *gs, struct group_member *m)
     g->online -= m->online;
     gs->held--;
     g->held--;
+    count_durable_member(g, m->durable, false);
     groups_linger_leave(gs, m);
     if (g->durable || g->member_count == 0) {
         groups_review_durability(g);

@@ -235,6 +235,7 @@ struct group {
     size_t member_count;
     size_t online;           /* of those */
     size_t held;             /* of those */
+    size_t durable_members;  /* of those */
     uint64_t left_ms;  /* while it lingers: when its last member left; else 0 */
     uint64_t moved_ms; /* when it made progress last; of this node's life */
     struct lane *lane;       /* messages after the waiting ones; NULL: none */

@@ -106,11 +106,12 @@ static uint32_t allowance(const struct group_member *m)
 }
 
 /* Whether speed gives way to keeping the dead letters of a failure few. A group
- * that is durable only by default must be as fast as one in memory, where the
- * same failure loses those jobs. */
-static bool limits_qos2(const struct share_policy *p)
+ * that neither a policy nor a session has asked to store must be about as fast
+ * as one in memory, which keeps no dead letters at all. */
+static bool limits_qos2(const struct group *g)
 {
-    return !p->redeliver_qos2 && !p->durable_by_default;
+    return !g->policy.redeliver_qos2 &&
+           (!g->policy.durable_by_default || g->durable_members > 0);
 }
 
 /* A persistent session without a time-out completes QoS 2 when it resumes. */
@@ -118,7 +119,7 @@ static bool is_at_qos2_limit(const struct group_member *m)
 {
     const struct share_policy *p = &m->group->policy;
     return m->assigned_qos2 >= GROUP_FRAGILE_JOBS && prefetch_of(m) == 0 &&
-           limits_qos2(p) && (!m->durable || p->ack_timeout_s != 0);
+           limits_qos2(m->group) && (!m->durable || p->ack_timeout_s != 0);
 }
 
 bool groups_member_window_is_open(const struct group_member *m)
@@ -219,7 +220,7 @@ struct share_job groups_job_of(const struct group_entry *e)
     struct share_job job = groups_job_terms(e->member);
     const struct share_policy *p = &e->group->policy;
     job.fragile = p->has_defaults && e->handed == 2 && !e->member->durable &&
-                  limits_qos2(p);
+                  limits_qos2(e->group);
     job.id = e->row.key;
     job.number = e->number;
     job.attempt = e->deliveries;
