@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/list.h"
+#include "base/mem.h"
 #include "base/planted.h"
 #include "base/report/mistake.h"
 #include "broker/mqtt/step.h"
@@ -223,6 +224,8 @@ bool returns_batch_back(struct session_host *h, struct exchange_batch *b)
     if (b->status != 0) {
         /* Saying it again does no harm, unlike not having said it. */
         b->status = 0;
+        mem_free(b->results); /* a shortage has allocated them */
+        b->results = NULL;
         inbox_post(h->cluster, &b->item);
         return true;
     }
