@@ -540,8 +540,8 @@ if(sim_sources)
   deep_only(sim_flood)
 endif()
 
-# ThreadSanitizer and the coverage counters make a node several times slower.
-if(SANITIZE MATCHES "thread" OR COVERAGE)
+# Sanitizers and the coverage counters make a program several times slower.
+if(SANITIZE OR COVERAGE)
   get_directory_property(all_tests TESTS)
   foreach(name ${all_tests})
     get_test_property(${name} TIMEOUT seconds)
