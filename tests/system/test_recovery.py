@@ -81,10 +81,13 @@ class LostMajorityTest(unittest.TestCase):
             ctl(replica, "backup", file)
             good = file.read_bytes()
             self.assertEqual(replica.terminate(), 0)
+            # Two followers could commit a message before the leader has written it.
+            first, second = (node for node in cluster.nodes[:3] if node is not voter)
+            first.kill()
             sent = numbered(b"m", 100)
             publish(voter, "t", sent)
-            for node in cluster.nodes[:3]:
-                node.kill()
+            voter.kill()
+            second.kill()
             for node in (voter, replica):
                 node.start()
                 wait_for_api(node)
