@@ -146,7 +146,7 @@ isolate() {
     mkdir /sys/fs/cgroup/unified
     mount -t cgroup2 cgroup2 /sys/fs/cgroup/unified
     mount -t tmpfs tmpfs /run
-    for name in /var/lib /var/log /opt; do
+    for name in /var/lib /var/log; do
         mkdir -p "host$name"
         mount --bind "host$name" $name
     done
@@ -192,6 +192,8 @@ configure() {
 END
     cat >containerd.toml <<END
 version = 2
+# It would create a directory in the machine's /opt.
+disabled_plugins = ["io.containerd.internal.v1.opt"]
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "pause:1"
 restrict_oom_score_adj = true
