@@ -75,7 +75,8 @@ unpack_programs() {
 
 make_base_layers() {
     local packages=libjemalloc2,libwslay1,liblmdb0,libjansson4,libargon2-1,libcurl4t64,libssl3t64
-    packages+=,libevent-2.1-7t64,libevent-openssl-2.1-7t64,ca-certificates,tzdata
+    packages+=,libevent-2.1-7t64,libevent-openssl-2.1-7t64,libevent-pthreads-2.1-7t64
+    packages+=,ca-certificates,tzdata
     rm -rf --one-file-system root
     DEBOOTSTRAP_DIR=$home/tools/usr/share/debootstrap unshare --mount --pid --fork \
         tools/usr/sbin/debootstrap --variant=minbase --include=$packages trixie root \
