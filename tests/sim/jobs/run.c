@@ -19,6 +19,7 @@
 #define STEP_US       (100 * JOBS_MS)
 #define PHASE_MAX_US  (300 * JOBS_SECOND)
 #define RECOVERY_US   (8 * JOBS_SECOND)
+#define STUCK_US      (30 * JOBS_SECOND)
 #define ONE_OF(j, of) ((of)[sim_below((j)->sim, sizeof(of) / sizeof *(of))])
 
 static bool one_in(const struct jobs *j, uint64_t n)
@@ -421,6 +422,15 @@ static void start_nodes(struct jobs *j)
     wait_for(j, all_serve, "the cluster to start");
 }
 
+/* J7 applies to a stuck consumer's jobs only once the others are idle. */
+static void outlast_backlog(struct jobs *j)
+{
+    uint64_t end = j->sim->now + STUCK_US;
+    while (!j->sim->failed && j->sim->now < end) {
+        step(j);
+    }
+}
+
 static void run_full_disk(struct jobs *j)
 {
     wait_for(j, full_disk_fill, "a backlog on disk");
@@ -471,6 +481,10 @@ void jobs_drive(struct sim *s)
     }
     while (!s->failed && upgrade_next(j)) {
         step(j);
+    }
+    if (j->scenario.trouble == TROUBLE_HUNG ||
+        j->scenario.trouble == TROUBLE_SLOW) {
+        outlast_backlog(j);
     }
     j->paused_at = 0;
     j->healed = true;
