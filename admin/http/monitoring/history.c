@@ -373,7 +373,7 @@ static void told(struct request *q, struct peers *p)
         }
     }
     uint64_t now_ms = date_of_event(replica_now_ms(q->http->replica));
-    json_t *sum = history_sum(nodes, now_ms, latest_s);
+    json_t *sum = history_sum(nodes, recorded, now_ms, latest_s);
     history_sum_correct(sum, nodes, recorded, now_ms);
     history_sum_remove_gaps(sum, gaps);
     request_reply(q, 200, sum);

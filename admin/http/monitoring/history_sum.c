@@ -86,9 +86,14 @@ static json_t *add_nodes(const json_t *nodes)
     return sum;
 }
 
-json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s)
+static void keep_values(json_t *point, json_t *other)
 {
-    json_t *sum = add_nodes(nodes);
+}
+
+json_t *history_sum(const json_t *nodes, const json_t *recorded,
+                    uint64_t now_ms, uint64_t latest_s)
+{
+    json_t *sum = merge_points(add_nodes(nodes), recorded, keep_values);
     json_int_t now = (json_int_t)now_ms;
     json_int_t from =
         now - 1000 * (json_int_t)(latest_s < KEPT_S ? latest_s : KEPT_S);

@@ -6,12 +6,14 @@
 #include <stdint.h>
 
 /* `nodes` has an array of points for each node, oldest first, which cover the
- * `latest_s` seconds before the date `now_ms`. Returns a new array.
+ * `latest_s` seconds before the date `now_ms`. A point that none of them has is
+ * taken from `recorded`, which may be NULL. Returns a new array.
  *
  * The nodes take their samples, and answer, at slightly different times. So the
  * newest point is withheld for up to MONITOR_FINE_S while a node lacks it, and
  * the oldest is left out once it has left a node's range. */
-json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s);
+json_t *history_sum(const json_t *nodes, const json_t *recorded,
+                    uint64_t now_ms, uint64_t latest_s);
 
 /* Whether one of the points begins at the date `stamp_ms`. */
 bool history_sum_has(const json_t *points, uint64_t stamp_ms);

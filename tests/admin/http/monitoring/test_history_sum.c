@@ -26,7 +26,7 @@ static void expect(const struct range ranges[3], uint64_t now_s,
         }
         json_array_append_new(nodes, rows);
     }
-    json_t *sum = history_sum(nodes, now_s * 1000, 60);
+    json_t *sum = history_sum(nodes, NULL, now_s * 1000, 60);
     struct buf text = {0};
     for (size_t i = 0; i < json_array_size(sum); i++) {
         const json_t *row = json_array_get(sum, i);
@@ -73,6 +73,23 @@ static void expect_corrected(const char *sum, const char *one_node,
     for (size_t i = 0; i < 4; i++) {
         json_decref(v[i]);
     }
+}
+
+/* The nodes that sampled it are down. The edges of the range stay as they are.
+ */
+Test(history_sum, a_point_that_is_only_recorded_is_kept)
+{
+    json_t *nodes = json_pack("[o]", points("[[160,10,3,1], [180,10,3,1]]"));
+    json_t *recorded = points("[[140,10,6,2], [150,10,6,2], [160,10,9,3],"
+                              " [170,10,6,2], [190,10,6,2]]");
+    json_t *expected =
+        points("[[150,10,6,2], [160,10,3,1], [170,10,6,2], [180,10,3,1]]");
+    json_t *sum = history_sum(nodes, recorded, 200000, 60);
+    cr_expect(json_equal(sum, expected));
+    json_decref(sum);
+    json_decref(expected);
+    json_decref(recorded);
+    json_decref(nodes);
 }
 
 Test(history_sum, the_side_with_more_nodes_wins)
