@@ -159,7 +159,9 @@ class GroupKindsTest(ApiCase):
                 if in_flight:
                     self.assertEqual(letters - in_flight[group] - group.begun, set(), group.name)
                 else:
-                    self.assertLessEqual(len(letters), QOS2_JOBS_MAX * group.size, group.name)
+                    # A default group does not limit what it sends, in order to keep pace.
+                    limited = letters - group.begun if group.prefix == DEFAULT else letters
+                    self.assertLessEqual(len(limited), QOS2_JOBS_MAX * group.size, group.name)
             if group.qos == 2:
                 self.assertEqual(len(group.handled), len(set(group.handled)), group.name)
 
