@@ -177,6 +177,7 @@ class MemoryTest(Recovery):
             self.drain_and_recover(c.nodes[2], retained)
             wait_until(lambda: "memory_full" not in alarms(c.nodes[0]), 30,
                        "the alarm ends")
+            self.assertNotIn("high_memory_usage", alarms(c.nodes[0]), "it had enough")
 
 
 class BriefShortageTest(unittest.TestCase):

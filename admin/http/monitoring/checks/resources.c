@@ -74,21 +74,33 @@ static void check_disk(struct resource_checks *c, struct http *h,
     }
 }
 
+/* Has this node lately refused work for lack of its own memory? It also refuses
+ * while another node is full. The status that tells is as old as the previous
+ * check, so this takes that check's count. */
+static bool has_refused(struct resource_checks *c, bool another_is_full)
+{
+    uint64_t count = c->refusals;
+    c->refusals = counter_sum(COUNTER_DROPPED_MEMORY_FULL) +
+                  counter_sum(COUNTER_CLIENT_REFUSED_MEMORY) +
+                  counter_sum(COUNTER_CLIENT_CLOSED_MEMORY) +
+                  counter_sum(COUNTER_SUBSCRIBE_REFUSED_MEMORY);
+    if (another_is_full || c->another_was_full) {
+        c->memory.count = count;
+    }
+    c->another_was_full = another_is_full;
+    return counter_rose(&c->memory, count, alarm_kinds[ALARM_MEMORY].lasts_ms);
+}
+
 static void check_memory(struct resource_checks *c, struct http *h,
                          struct findings *out)
 {
     uint64_t used = budget_used();
     uint64_t limit = budget_limit();
-    bool refused =
-        counter_rose(&c->memory,
-                     counter_sum(COUNTER_DROPPED_MEMORY_FULL) +
-                         counter_sum(COUNTER_CLIENT_REFUSED_MEMORY) +
-                         counter_sum(COUNTER_CLIENT_CLOSED_MEMORY) +
-                         counter_sum(COUNTER_SUBSCRIBE_REFUSED_MEMORY),
-                     alarm_kinds[ALARM_MEMORY].lasts_ms);
     const struct cluster_shortages *shortages = &h->status.memory_shortages;
     bool is_full = has_begun(shortages, &c->memory_shortages) ||
                    h->status.refusal == CLUSTER_REFUSES_MEMORY;
+    bool is_cause = shortages->nodes == CLUSTER_NODE_BIT(http_self(h));
+    bool refused = has_refused(c, is_full && !is_cause);
     if (refused || used >= limit / 100 * BUDGET_RELAXED_PERCENT) {
         struct finding *f = findings_add(
             out, ALARM_MEMORY, NO_SUBJECT,
@@ -100,7 +112,7 @@ static void check_memory(struct resource_checks *c, struct http *h,
             tenant_holders_text(&c->holders, QUOTA_MEMORY));
         finding_advise(
             f, "raise memory_limit, or remove retained messages and sessions");
-        if (shortages->nodes == CLUSTER_NODE_BIT(http_self(h))) {
+        if (is_cause) {
             finding_caused_by(f, ALARM_MEMORY_FULL, NO_SUBJECT);
         }
     }

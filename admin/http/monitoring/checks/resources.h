@@ -12,7 +12,10 @@
 struct resource_checks {
     struct backlog_checks backlogs;
     struct counter_watch memory;
-    uint64_t disk_shortages, memory_shortages; /* at the previous check */
+    /* At the previous check: */
+    uint64_t disk_shortages, memory_shortages;
+    uint64_t refusals;     /* for lack of memory on any node */
+    bool another_was_full; /* another node lacked memory */
     struct tenant_holders holders;
 };
 
