@@ -70,7 +70,7 @@ groups:
           summary: "{{ $labels.instance }} discarded messages; avocetctl alarms names the queues and the reasons"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetmessagesdiscarded"
       - alert: AvocetPublishersRefused
-        expr: max by (job) (avocet_cluster_refuses_disk + avocet_cluster_refuses_memory unless on (job, instance) avocet_cluster_lease == 0) > 0
+        expr: max by (job) (avocet_cluster_refuses_disk + avocet_cluster_refuses_memory unless on (job, instance) avocet_cluster_lease == 0) > 0 or sum by (job) (increase(avocet_messages_dropped_memory_full_total[5m])) > 0
         labels:
           severity: critical
         annotations:

@@ -274,6 +274,13 @@ class AlertsTest(unittest.TestCase):
         self.expect_firing("AvocetTimeoutsLate", series, ['{job="stuck"}'])
 
     @needs_promtool
+    def test_a_lack_of_memory_between_two_scrapes_is_reported(self):
+        values = {"brief": "0+0x17 9+0x2", "past": "0+0x5 9+0x14"}
+        series = {f'avocet_messages_dropped_memory_full_total{{job="{job}"}}': value
+                  for job, value in values.items()}
+        self.expect_firing("AvocetPublishersRefused", series, ['{job="brief"}'])
+
+    @needs_promtool
     def test_no_alert_believes_a_node_that_is_cut_off(self):
         group = 'subscription="q",'
         for alert, labels, values in (
