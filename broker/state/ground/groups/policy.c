@@ -38,13 +38,12 @@ void groups_set_durable(struct group *g, bool durable)
     }
 }
 
-/* `counts_qos`: so does a clean member at QoS 1 or 2. */
-static bool has_member_to_store_for(const struct group *g, bool counts_qos)
+static bool has_member_to_store_for(const struct group *g)
 {
     LIST_FOREACH_LINK (it, &g->members) {
         const struct group_member *m =
             container_of(it, const struct group_member, link);
-        if (m->durable || (counts_qos && m->qos > 0)) {
+        if (m->durable || m->qos > 0) {
             return true;
         }
     }
@@ -58,7 +57,7 @@ void groups_review_durability(struct group *g)
     }
     if (g->member_count > 0) {
         groups_set_durable(g, (g->durable && g->keeps_backlog) ||
-                                  has_member_to_store_for(g, true));
+                                  has_member_to_store_for(g));
     } else if (group_is_vacant(g) && g->life.had_worker) {
         groups_set_durable(g, true);
     }
@@ -76,7 +75,7 @@ static void review_cause(struct group *g, const struct share_policy *old)
     } else if (old->durable_by_default && !p->durable_by_default &&
                !p->declared && p->linger_s == 0 && !p->lasting &&
                !g->keeps_backlog && (g->member_count > 0 || g->left_ms != 0)) {
-        groups_set_durable(g, has_member_to_store_for(g, false));
+        groups_set_durable(g, g->durable_members > 0);
     }
 }
 
