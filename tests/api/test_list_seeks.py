@@ -183,6 +183,9 @@ class CostTest(SeekCase):
         worker = self.client("worker")
         self.check(lambda rows: worker.subscribe([f"$queue/jobs/{n}" for n in rows], 0), 50_000,
                    "/shared_groups?page={last}")
+        worker.close()  # with a sanitizer, this keeps the node busy well into the next test
+        wait_until(lambda: self.node.api("/api/v5/subscriptions")[1].get("data") == [], 120,
+                   "the subscriptions end")
 
     def test_retained_messages(self):
         self.check(lambda rows: self.node.api("/api/v5/publish/bulk", "POST", [

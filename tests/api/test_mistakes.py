@@ -361,6 +361,7 @@ class BridgeTest(unittest.TestCase):
         reader = self.connect(remote)
         reader.subscribe("out", 1)
         node = self.bridge(remote, "topic out out 1", "cleansession true")
+        wait_until(lambda: node.api("/api/v5/subscriptions?topic=out")[1]["data"], 60, "the bridge")
         client = self.connect(node)
         for payload in ["x" * 3000] * 200 + ["small"]:
             client.publish("out", payload, 1)
