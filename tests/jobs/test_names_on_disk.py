@@ -8,7 +8,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import Cluster, wait_until
+from harness import Cluster, is_sanitized, wait_until
 from test_disk_bounds import LARGE, MIB, REVIEW_S, gauge, publish_each, publisher, take_space
 from test_storage import daemon, data, small_disk
 from testlib.control_case import PATIENCE_S
@@ -101,6 +101,7 @@ class AnswersTest(unittest.TestCase):
 
 
 @deep_only
+@unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
 class SpaceTest(unittest.TestCase):
     def start(self, count, megabytes=(256, 256, 256)):
         cluster = Cluster(count, options=["memory_limit 120MiB"])
