@@ -380,8 +380,9 @@ def populate_reused_name(node):
     seller = team_member(node, "seller")
     seller.subscribe(TEAM_QUEUE, 1)
     seller.unsubscribe(TEAM_QUEUE)
+    reuse = ";once=false" if call(node, "GET", "cluster")["level"] >= 10 else ""
     for month in ("january", "february", None):
-        assert step(seller, "$delayed/1d;id=plan/market/close").reason == 0
+        assert step(seller, f"$delayed/1d;id=plan{reuse}/market/close").reason == 0
         assert not month or renew(seller, month).reason == 0
     seller.disconnect()
 
