@@ -38,12 +38,12 @@ def first_leaf(file, page):
 
 
 class SectorTest(unittest.TestCase):
-    def prepare(self, store, sent):
+    def prepare(self, store, sent, **options):
         """Returns the file that holds the jobs."""
         self.cluster = self.enterContext(Cluster(1, options=["max_queue_head_messages 1000"]))
         self.node, self.store, self.sent = self.cluster.nodes[0], store, sent
         declare(self.node)
-        submit(self.node, sent)
+        submit(self.node, sent, **options)
         busy = worker(self.node)
         self.assertIsNotNone(busy.receive(20))  # some jobs are in flight
         if store == "state":
@@ -171,13 +171,14 @@ class SectorTest(unittest.TestCase):
 
     @tier.deep_only
     def test_in_the_log(self):
-        file = self.prepare("log", jobs("job", 3000, 2500))
+        # Even with a whole batch in each entry, the entries need more than one leaf.
+        file = self.prepare("log", jobs("job", 3000, 2500), batch_size=10)
         root = root_page(file, b"entries")
         self.assertNotEqual(first_leaf(file, root), root, "the root must hold no entries")
         self.assert_costs(root, 0)
         self.assert_costs(main_page(file), 0)
         report, lost = self.salvage(file.rindex(self.sent[100]))
-        self.assertLessEqual(lost, 20)  # one log entry
+        self.assertLessEqual(lost, 10)  # one log entry
         self.assertTrue(lost == 0 or "1 log entry" in report, report)
 
 

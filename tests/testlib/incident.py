@@ -24,10 +24,10 @@ def declare(node):
     node.wait_offline("worker", 20)
 
 
-def submit(node, payloads):
+def submit(node, payloads, batch_size=20):
     client = mqtt.Client(node.mqtt, "producer", version=5, timeout=20)
-    for at in range(0, len(payloads), 20):
-        batch = payloads[at:at + 20]
+    for at in range(0, len(payloads), batch_size):
+        batch = payloads[at:at + batch_size]
         for payload in batch:
             client.publish("jobs", payload, 1, wait=False)
         for _ in batch:
