@@ -511,33 +511,31 @@ if(sim_sources)
   target_link_libraries(sim_objects PUBLIC state_checks broker)
   add_executable(sim sim/sim_main.c sim/sim_mqtt_rights.c)
   target_link_libraries(sim PRIVATE sim_objects ${allocator})
+  # tests/run.sh runs these at idle priority, where they can wait for hours. So the limit that ends
+  # an endless loop is on their CPU time.
+  function(simulation name)
+    add_test(NAME sim_${name} COMMAND prlimit --cpu=3600 $<TARGET_FILE:sim> ${ARGN})
+    set_tests_properties(sim_${name} PROPERTIES TIMEOUT 86400 LABELS sim)
+  endfunction()
   # Consecutive seeds from AVOCET_TEST_SEED on, in parts, so that all cores have
-  # some: 50, and 2,050 more in the deep tier. The time-outs allow for
-  # tests/run.sh, which runs these at idle priority.
+  # some: 50, and 2,050 more in the deep tier.
   foreach(part RANGE 1 42)
     math(EXPR skip "(${part} - 1) * 50")
-    add_test(NAME sim_part_${part} COMMAND sim --skip ${skip} --seeds 50)
-    set_tests_properties(sim_part_${part} PROPERTIES TIMEOUT 1800 LABELS sim)
+    simulation(part_${part} --skip ${skip} --seeds 50)
     if(part GREATER 1)
       deep_only(sim_part_${part})
     endif()
   endforeach()
-  add_test(NAME sim_again
-    COMMAND sim --file ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
-  add_test(NAME sim_twice COMMAND sim --seeds 8 --twice)
-  set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 1800 LABELS sim)
+  simulation(again --file ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
+  simulation(twice --seeds 8 --twice)
   add_label(asan sim_again)
   if(SANITIZE)
     deep_only(sim_again)
   endif()
-  add_test(NAME sim_shortages COMMAND sim --machine shortages --seeds 20)
-  add_test(NAME sim_many_shortages COMMAND sim --machine shortages --skip 20 --seeds 2000)
-  set_tests_properties(sim_shortages sim_many_shortages PROPERTIES TIMEOUT 3600 LABELS sim)
-  deep_only(sim_many_shortages)
-  add_test(NAME sim_flood COMMAND sim --machine progress --nodes 3 --first 3
-    --scenario flood,restart,all)
-  set_tests_properties(sim_flood PROPERTIES TIMEOUT 1800 LABELS sim)
-  deep_only(sim_flood)
+  simulation(shortages --machine shortages --seeds 20)
+  simulation(many_shortages --machine shortages --skip 20 --seeds 2000)
+  simulation(flood --machine progress --nodes 3 --first 3 --scenario flood,restart,all)
+  deep_only(sim_many_shortages sim_flood)
 endif()
 
 # Sanitizers and the coverage counters make a program several times slower.
