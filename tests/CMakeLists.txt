@@ -456,7 +456,6 @@ if(TARGET avocetd)
 
   set_tests_properties(interop_order PROPERTIES TIMEOUT 1800 ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
-  rotate(clients interop_libraries interop_transports)
 
   # The four main uses: deploy three nodes, scale consumers, schedule time-outs, manage over HTTP.
   first_tier(system_cluster system_node system_readme conformance_tcp conformance_table)
@@ -471,12 +470,17 @@ if(TARGET avocetd)
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
   rotate(pages dashboard_queues dashboard_trouble dashboard_tasks)
-  rotate(sweeps dashboard_actions dashboard_lists)
-  rotate(artifacts dashboard deploy_chart deploy_files)
+  rotate(sweeps dashboard dashboard_actions dashboard_lists dashboard_facts)
+  rotate(artifacts deploy_chart deploy_chart_check deploy_files)
+  rotate(libraries system_library_answers system_library_application system_library_programs
+    system_library_results)
+  rotate(monitoring system_monitor_sums system_prometheus)
   rotate(operations system_admin_operate system_resources)
   rotate(disks system_storage system_disk_bounds system_disk_shortage system_damaged_disks)
-  rotate(loads system_broadcast system_slow_nodes system_growth system_large_lists)
-  rotate(programs interop_examples interop_mosquitto_twin interop_failover)
+  rotate(loads system_broadcast system_slow_nodes system_growth system_large_lists
+    system_generated_loads)
+  rotate(programs interop_examples interop_mosquitto_twin interop_failover interop_libraries
+    interop_transports)
   rotate(releases deploy_fixtures deploy_stored_cases deploy_rollback)
   rotate(floods abuse_flood abuse_transports)
 
