@@ -8,17 +8,6 @@
 
 TestSuite(modems, .init = begin, .fini = end, .timeout = 60);
 
-static struct tls_client connect_by(int version)
-{
-    struct tls_settings s = tls_server();
-    serve(&s);
-    struct tls_client c = client(version, NULL);
-    cr_assert(tls_client_connect(&c) && tls_client_echo(&c, 1));
-    return c;
-}
-
-/* ---- records */
-
 static size_t longest_record;
 
 static void on_message(int is_output, int version, int type, const void *data,
@@ -30,6 +19,21 @@ static void on_message(int is_output, int version, int type, const void *data,
         longest_record = size > longest_record ? size : longest_record;
     }
 }
+
+static struct tls_client connect_by(int version)
+{
+    struct tls_settings s = tls_server();
+    serve(&s);
+    struct tls_client c = client(version, NULL);
+    /* OpenSSL 3.5 reports no records to a callback that is set later. */
+    SSL_CTX_set_msg_callback(c.ctx, on_message);
+    cr_assert(tls_client_connect(&c) && tls_client_echo(&c, 1));
+    cr_assert_gt(longest_record, 0);
+    longest_record = 0;
+    return c;
+}
+
+/* ---- records */
 
 static void deliver(size_t size, struct buf *expected)
 {
@@ -49,7 +53,6 @@ static void deliver(size_t size, struct buf *expected)
 static size_t longest_record_for(uint32_t payload_max)
 {
     struct tls_client c = connect_by(TLS1_2_VERSION);
-    SSL_set_msg_callback(c.ssl, on_message);
     int small = 5000;
     cr_assert_eq(setsockopt(connection_of(newest)->stream.fd, SOL_SOCKET,
                             SO_SNDBUF, &small, sizeof small),
@@ -119,7 +122,6 @@ Test(modems, a_batch_holds_the_shortest_negotiated_records)
 Test(modems, a_client_that_is_too_fast_for_a_modem_gets_full_records)
 {
     struct tls_client c = connect_by(TLS1_2_VERSION);
-    SSL_set_msg_callback(c.ssl, on_message);
     unsigned megabytes = 0;
     for (; longest_record <= MODEM_RECORD_MAX; megabytes++) {
         cr_assert(megabytes < 100 && tls_client_echo(&c, 1000000));
