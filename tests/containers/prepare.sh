@@ -80,19 +80,24 @@ END
     build "$(grep -o "$library/haproxy:.*" deploy/docker/compose.yaml)" "$home/haproxy"
 }
 
-# Debian's python3 brings the libraries of Python's modules, and gcc those of Node.js.
+# Debian's python3 brings the libraries of Python's modules, and gcc those of Node.js. Python keeps its
+# path, because it may have its own OpenSSL, which must not replace Debian's in the build.
 build_runtimes() {
-    local context=$home/runtimes node name
+    local context=$home/runtimes node python name
     node=$(node --print process.execPath)
+    python=$(realpath "$(python3 -c 'import sys; print(sys.base_prefix)')")
     rm -rf "$context"
-    mkdir -p "$context/local/lib/node_modules"
-    cp -a "$(python3 -c 'import sys; print(sys.base_prefix)')"/{bin,lib} "$context/local"
+    mkdir -p "$context"/{python,local/bin,local/lib/node_modules}
+    cp -a "$python"/{bin,lib} "$context/python"
     cp -a "$node" "${node%/*}"/{npm,npx} "$context/local/bin"
     cp -a "${node%/*}/../lib/node_modules/npm" "$context/local/lib/node_modules"
     cat >"$context/Dockerfile" <<END
 FROM debian:13
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates gcc python3
+COPY python $python
 COPY local /usr/local
+ENV PATH=$python/bin:\$PATH
+ENV NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt
 RUN ldconfig && python3 --version && node --version
 END
     grep -o "$library/[^ ]*" deploy/docker/tests/Dockerfile | while read -r name; do
