@@ -28,6 +28,10 @@ SUITES = ("jobs", "tenants", "api", "shop", "clients", "streams", "sinks", "syst
           "bridges", "interop", "logins", "plugins/postgresql", "conformance", "abuse")
 LIBRARY_TESTS = ("clients/test_*.py", "shop/test_shop_libraries.py", "stacks/test_java_*.py",
                  "stacks/test_python_frameworks.py")
+# What the changelog tells the users of the libraries to change: (file, old text, new text).
+UPGRADE_STEPS = (("testlib/jvm.py", '"--release", "17"', '"--release", "25"'),
+                 ("shop/library_shop.py", "key=value", "dedup_id=value"),
+                 ("shop/library_shop.js", "{key: value}", "{dedupId: value}"))
 # These need spare CPU time, so they run when the other files have ended.
 ALONE = ("system/test_large_messages.py", "system/test_slow_readers.py", "jobs/test_shares.py")
 # Tests that cannot pass on a later version, although no program would notice a difference.
@@ -117,8 +121,9 @@ class Checkout:
         if libraries and not (self.source / "clients").is_symlink():
             shutil.rmtree(self.source / "clients", ignore_errors=True)
             (self.source / "clients").symlink_to(ROOT / "clients")
-            jvm = self.source / "tests/testlib/jvm.py"  # it also compiles today's library
-            jvm.write_text(jvm.read_text().replace('"--release", "17"', '"--release", "25"'))
+            for name, old, new in UPGRADE_STEPS:
+                file = self.source / "tests" / name
+                file.write_text(file.read_text().replace(old, new))
         if libraries:  # the release's pins are for an older Python
             shutil.copy(ROOT / "tests/stacks/requirements.txt", self.source / "tests/stacks")
         if not (link.parent / "released").is_symlink():  # for tests that build an older release
