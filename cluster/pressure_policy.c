@@ -36,6 +36,7 @@ static void report(struct core *core, const struct space_verdict *disk,
         .behind = sample->behind || disk->wait || core_checkpoint_lags(core),
         .disk_low = disk->low || sample->state_full || sample->log_full,
         .disk_budget = disk_budget_round(disk->budget),
+        .snapshot_room = disk->snapshot_room,
         .memory_low = sample->memory_low,
         .memory_high = uses_memory(sample, RESOURCE_MEMORY_HIGH_PERCENT),
         .memory_full = uses_memory(sample, RESOURCE_MEMORY_FULL_PERCENT) &&

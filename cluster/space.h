@@ -44,6 +44,9 @@ struct space_verdict {
     uint64_t budget;     /* see cluster/disk_budget.h */
     uint64_t log_budget; /* old log entries that may be kept for other nodes */
     uint64_t ballast;    /* the size that the ballast file should have */
+    /* If the node is stuck behind a checkpoint that does not fit, the largest
+     * snapshot that could replace it. Otherwise 0. */
+    uint64_t snapshot_room;
     uint64_t usable;     /* own files and free space, less the reserve; >= 1 */
     bool log_crowded;    /* those entries take the space that consumers need */
     bool unpin;          /* cancel the backup or snapshot that pins pages */

@@ -36,6 +36,7 @@ void lease_ask_encode(const struct lease_ask *a, struct buf *out)
     store_report_encode(&a->store, out);
     health_report_encode(&a->health, out);
     buf_add_u64(out, a->resources.disk_budget);
+    buf_add_u64(out, a->resources.snapshot_room);
 }
 
 int lease_ask_decode(struct lease_ask *a, struct reader *in)
@@ -55,7 +56,10 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->wish = reader_u8(in);
     store_report_decode(&a->store, in);
     health_report_decode(&a->health, in);
-    a->resources.disk_budget = reader_left(in) > 0 ? reader_u64(in) : 0;
+    if (reader_left(in) > 0) {
+        a->resources.disk_budget = reader_u64(in);
+        a->resources.snapshot_room = reader_u64(in);
+    }
     return in->failed ? ERR_CORRUPT : 0;
 }
 

@@ -99,11 +99,28 @@ static bool send_snapshot(struct core *c, uint64_t node)
     return due;
 }
 
+/* A node whose checkpoint does not fit takes no more entries, not even those
+ * that would delete its data. A snapshot skips them. */
+static bool needs_smaller_state(const struct core *c, uint64_t node)
+{
+    return !roster_is_live(&c->roster, node) &&
+           consensus_match(c->raft, node) < c->applied && c->state_bytes != 0 &&
+           c->state_bytes < c->reports[node].snapshot_room &&
+           !c->store_reports[node].snapshot_paused;
+}
+
 static void send_snapshots(struct core *c)
 {
     uint64_t peers = c->met & consensus_members(c->raft);
-    CLUSTER_FOREACH_NODE (id, peers & ~repair_intact(c, peers)) {
-        (void)send_snapshot(c, id);
+    CLUSTER_FOREACH_NODE (id, peers) {
+        if (repair_intact(c, CLUSTER_NODE_BIT(id)) == 0) {
+            (void)send_snapshot(c, id);
+        } else if (needs_smaller_state(c, id) && send_snapshot(c, id)) {
+            log_notice("cluster",
+                       "node %llu has no disk space to catch up from the log, "
+                       "so it gets a snapshot",
+                       (unsigned long long)id);
+        }
     }
 }
 

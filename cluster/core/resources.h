@@ -15,6 +15,7 @@
 struct resource_report {
     uint64_t storage_capacity; /* bytes; 0: unknown */
     uint64_t disk_budget;      /* see cluster/disk_budget.h; 0: unknown */
+    uint64_t snapshot_room;    /* see cluster/space.h */
     uint64_t memory_capacity;  /* bytes; 0: unknown */
     uint64_t memory_free;      /* bytes of that; not sent to peers */
     bool busy;                 /* it is halfway to being behind */
@@ -36,7 +37,7 @@ struct resource_summary {
     uint64_t memory_low;  /* nodes whose memory makes the cluster refuse work */
 };
 
-/* These four leave out disk_budget, which is the last field of a frame. */
+/* These four leave out disk_budget and snapshot_room, which end a frame. */
 void resource_report_encode(const struct resource_report *r, struct buf *out);
 void resource_summary_encode(const struct resource_summary *s, struct buf *out);
 /* Errors set in->failed. */

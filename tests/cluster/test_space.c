@@ -302,3 +302,15 @@ Test(space, a_gauge_ignores_noise_and_short_dips)
     space_settle(&g, 900, 4 + 2 * SPACE_SETTLE_MS);
     cr_assert_eq(g.bytes, 900);
 }
+
+Test(space, a_snapshot_may_replace_a_checkpoint_that_does_not_fit)
+{
+    struct space_usage u = disk(9850, 9850);
+    u.log.used = u.pending = MIB(100);
+    u.growth = MIB(200);
+    cr_assert_eq(space_assess(&u, true).snapshot_room, 0, "not tried yet");
+    u.state_full = true;
+    cr_assert_eq(space_assess(&u, true).snapshot_room, MIB(50));
+    u.state.disk_free = u.log.disk_free = MIB(300);
+    cr_assert_eq(space_assess(&u, true).snapshot_room, 0, "the retry fits");
+}

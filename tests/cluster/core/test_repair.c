@@ -1,4 +1,4 @@
-/* Snapshots that reach a follower, but are not installed. */
+/* Snapshots for a follower that lacks memory or disk space. */
 #include "tests/cluster/core/core_fixture.h"
 
 /* Far less than the 30 s that the leader grants a follower for an install. */
@@ -141,4 +141,37 @@ Test(repair, the_wait_doubles_with_each_lost_snapshot)
         cr_assert_neq(ms, UINT64_MAX);
         cr_assert_geq(ms + 10, waits_ms[i]);
     }
+}
+
+static void report_snapshot_room(uint64_t bytes)
+{
+    const struct resource_report r = {.disk_low = true, .snapshot_room = bytes};
+    core_turn(nodes[follower].core, now, wall_ms(follower));
+    core_report_resources(nodes[follower].core, &r);
+}
+
+Test(full_disk, a_stuck_node_gets_a_snapshot_only_if_it_fits,
+     .init = cluster_start, .fini = cluster_end)
+{
+    enum { STATE_BYTES = 5000 };
+    leader = leader_id();
+    follower = follower_id();
+    report_snapshot_room(STATE_BYTES);
+    core_hold_log(nodes[follower].core, true);
+    for (uint64_t i = 1; i <= 100; i++) {
+        cr_assert_eq(propose(leader, i), 0);
+        run(100);
+    }
+    struct buf position = {0};
+    core_position(nodes[leader].core, &position);
+    core_checkpointed(nodes[leader].core, buf_bytes(&position), STATE_BYTES);
+    buf_close(&position);
+    cr_assert_eq(time_to_snapshot(10000), UINT64_MAX);
+
+    report_snapshot_room(STATE_BYTES + 1);
+    cr_assert_lt(time_to_snapshot(SOON_MS), SOON_MS);
+    cr_assert(offer_snapshot());
+    report_snapshot_room(0);
+    core_hold_log(nodes[follower].core, false);
+    assert_follower_returns();
 }
