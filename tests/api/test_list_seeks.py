@@ -184,8 +184,8 @@ class CostTest(SeekCase):
         self.check(lambda rows: worker.subscribe([f"$queue/jobs/{n}" for n in rows], 0), 50_000,
                    "/shared_groups?page={last}")
         worker.close()  # with a sanitizer, this keeps the node busy well into the next test
-        wait_until(lambda: self.node.api("/api/v5/subscriptions")[1].get("data") == [], 120,
-                   "the subscriptions end")
+        path = "/api/v5/subscriptions?clientid=worker"
+        wait_until(lambda: self.node.api(path)[1].get("data") == [], 120, "the subscriptions end")
 
     def test_retained_messages(self):
         self.check(lambda rows: self.node.api("/api/v5/publish/bulk", "POST", [
