@@ -8,7 +8,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import wait_until
+from harness import is_sanitized, wait_until
 from testlib.control_case import PATIENCE_S
 from testlib.step_case import MALFORMED, NOT_PENDING, StepCase, pairs, step, user_properties
 
@@ -476,11 +476,12 @@ class LargeJobsTest(SetCase):
 
     def test_newer_jobs_do_not_fill_the_memory(self):
         self.declare(latest_only=True, prefetch=1)
-        self.put_all(1)
-        before_kb = self.node.rss_kb("RssAnon")
-        self.put_all(2)
-        self.put_all(3)
-        self.assertLess(self.node.rss_kb("RssAnon") - before_kb, self.KEYS * self.SIZE // 2 >> 10)
+        limit_kb = self.node.rss_kb("RssAnon") + (self.KEYS * self.SIZE // 2 >> 10)
+        for version in 1, 2, 3:
+            self.put_all(version)
+        if not is_sanitized():  # their allocators keep freed memory
+            wait_until(lambda: self.node.rss_kb("RssAnon") < limit_kb, PATIENCE_S,
+                       "a checkpoint frees the buffers")
         self.node.kill()
         self.node.start()
         self.node.wait_serving()
