@@ -79,8 +79,8 @@ class ShareTest(BacklogCase):
     def test_a_rate_is_reached_beside_long_jobs(self):
         self.set_policy("$queue/sms", rate_messages=20, priority=2, prefetch=1)
         self.set_policy("$queue/bulk", prefetch=1)
-        publish_all(self.nodes[0].mqtt, "", "bulk", numbered(b"bulk", 200))
-        publish_all(self.nodes[0].mqtt, "", "sms", numbered(b"sms", 400))
+        publish_all(self.nodes[0].mqtt, "", "bulk", numbered(b"bulk", 400))
+        publish_all(self.nodes[0].mqtt, "", "sms", numbered(b"sms", 1500))
 
         def job_s(job):
             kind, number = job.payload.split()
@@ -89,10 +89,11 @@ class ShareTest(BacklogCase):
                    for n in range(4)]
         for worker in workers:
             self.addCleanup(worker.stop)
-        time.sleep(8)
+        seconds = 60  # now and then, all four workers have a long job
+        time.sleep(seconds)
         kinds = [payload.split()[0] for payload in all_runs(workers)]
-        self.assertGreater(kinds.count(b"sms"), 0.85 * 160)
-        self.assertGreater(kinds.count(b"bulk"), 22)
+        self.assertGreater(kinds.count(b"sms"), 0.85 * 20 * seconds)
+        self.assertGreater(kinds.count(b"bulk"), 2.75 * seconds)
 
     @tier.deep_only
     def test_one_open_job_does_not_use_up_the_packet_ids(self):
