@@ -35,8 +35,12 @@ static bool streaming(const struct consensus *c)
 
 void consensus_set_log_budget(struct consensus *c, uint64_t bytes, bool crowded)
 {
+    bool was_crowded = c->log_crowded;
     c->log_budget = bytes;
     c->log_crowded = crowded;
+    if (crowded && !was_crowded) {
+        consensus_checkpoint_step(c);
+    }
 }
 
 /* The first entry that may be kept behind a checkpoint at `index`, given that
@@ -132,12 +136,12 @@ static void cache_evict(struct consensus *c, uint64_t index)
     }
 }
 
-static void checkpoint_tell(struct consensus *c, uint64_t index)
+static void checkpoint_tell(struct consensus *c, uint64_t index, uint64_t term)
 {
     const struct checkpoint *k = &c->checkpoint;
     struct raft_event e = {.type = RAFT_SNAPSHOT};
     e.snapshot.metadata.index = index;
-    e.snapshot.metadata.term = k->term;
+    e.snapshot.metadata.term = term;
     e.snapshot.metadata.configuration_index = k->config_index;
     if (consensus_raft_config(buf_bytes(&k->config),
                               &e.snapshot.metadata.configuration) != 0) {
@@ -155,14 +159,32 @@ static void checkpoint_tell(struct consensus *c, uint64_t index)
     }
 }
 
+/* A checkpoint can cover entries whose write still waits for space. Only
+ * trimming the entries before them makes that space. */
+static void trim_stored_part(struct consensus *c)
+{
+    uint64_t index = libraft_last_stored(&c->raft);
+    const struct log_entry *last = log_cache_get(&c->cache, index);
+    if (c->log_crowded && last != NULL && !streaming(c) &&
+        index > libraft_snapshot_index(&c->raft) &&
+        index >= c->checkpoint.config_index) {
+        uint64_t term = last->term;
+        cache_evict(c, index);
+        checkpoint_tell(c, index, term);
+    }
+}
+
 /* Entries leave the cache once they are durable and a checkpoint covers them.
  * libraft learns of the checkpoint then too, but not while a peer loads an
  * older one whose successors it will need. */
 void consensus_checkpoint_step(struct consensus *c)
 {
     uint64_t index = c->checkpoint.index;
-    if (index == 0 || libraft_is_installing(&c->raft) ||
-        libraft_last_stored(&c->raft) < index) {
+    if (index == 0 || libraft_is_installing(&c->raft)) {
+        return;
+    }
+    if (libraft_last_stored(&c->raft) < index) {
+        trim_stored_part(c);
         return;
     }
     if (index <= libraft_snapshot_index(&c->raft) ||
@@ -176,7 +198,7 @@ void consensus_checkpoint_step(struct consensus *c)
         return;
     }
     c->checkpoint.index = 0;
-    checkpoint_tell(c, index);
+    checkpoint_tell(c, index, c->checkpoint.term);
 }
 
 void consensus_checkpointed(struct consensus *c, uint64_t index, uint64_t term,

@@ -336,6 +336,36 @@ Test(consensus_snapshot, a_crowded_log_keeps_nothing_for_an_absent_member)
     all_destroy();
 }
 
+/* Its write waits for space, which only trimming can make. */
+Test(consensus_snapshot, a_crowded_log_is_trimmed_before_its_end_is_durable)
+{
+    struct buf encoded = config_encoded(3);
+    all_create(3);
+    cr_assert(elect(1, 5000));
+    struct consensus *full = peers[2].raft;
+    checkpoint_after(16, buf_bytes(&encoded), 1 << 20);
+    pump(100);
+    uint64_t durable = consensus_durable(full);
+    peers[2].disk = false;
+    cr_assert(submit(1, "waits"));
+    pump(100);
+    cr_assert_eq(consensus_commit(full), durable + 1);
+    consensus_checkpointed(full, durable + 1, consensus_term(full),
+                           buf_bytes(&encoded), 1, 1 << 20);
+    cr_assert_eq(peers[2].trimmed, 0);
+
+    consensus_set_log_budget(full, 0, true);
+    pump(5);
+    cr_assert_eq(peers[2].trimmed, durable - 1);
+    peers[2].disk = true;
+    cr_assert(submit(1, "follows"));
+    pump(100);
+    cr_assert(holds(2, durable + 2, "follows"));
+    cr_assert_eq(consensus_durable(full), durable + 2);
+    buf_close(&encoded);
+    all_destroy();
+}
+
 Test(consensus_snapshot, a_log_that_is_older_than_the_checkpoint_is_discarded)
 {
     struct buf encoded = config_encoded(1);
