@@ -44,9 +44,6 @@ struct space_verdict {
     uint64_t budget;     /* see cluster/disk_budget.h */
     uint64_t log_budget; /* old log entries that may be kept for other nodes */
     uint64_t ballast;    /* the size that the ballast file should have */
-    /* If the node is stuck behind a checkpoint that does not fit, the largest
-     * snapshot that could replace it. Otherwise 0. */
-    uint64_t snapshot_room;
     uint64_t usable;     /* own files and free space, less the reserve; >= 1 */
     bool log_crowded;    /* those entries take the space that consumers need */
     bool unpin;          /* cancel the backup or snapshot that pins pages */
@@ -55,6 +52,8 @@ struct space_verdict {
     bool wait;           /* publishers wait for that checkpoint */
     bool hold; /* so does the log, or it would take the space for it */
     uint64_t log_headroom, state_headroom; /* see struct ballast_plan */
+    bool stuck; /* the log is held for a checkpoint that does not fit */
+    uint64_t snapshot_room; /* if so, the largest snapshot that fits; or 0 */
 };
 
 /* Sets disk_size and disk_free for the file system of `path`. Leaves them

@@ -24,6 +24,7 @@ struct headroom {
     char *path;
     ino_t inode;  /* a snapshot replaces the file */
     uint64_t end; /* blocks are allocated up to this offset */
+    blkcnt_t blocks; /* of the file at that time; env_trim() lowers them */
 };
 
 struct ballast {
@@ -75,11 +76,16 @@ static bool grow(const struct ballast *b, uint64_t bytes)
     return ok;
 }
 
+static bool is_intact(const struct headroom *h, const struct stat *st)
+{
+    return st->st_ino == h->inode && st->st_blocks >= h->blocks;
+}
+
 static bool is_short(const struct headroom *h, uint64_t bytes)
 {
     struct stat st;
     return bytes > 0 && stat(h->path, &st) == 0 &&
-           (st.st_ino != h->inode ||
+           (!is_intact(h, &st) ||
             h->end < (uint64_t)st.st_size + bytes / 4 * 3);
 }
 
@@ -121,10 +127,11 @@ static bool renew(const struct ballast *b, struct headroom *h, uint64_t bytes)
     bool ok = fstat(fd, &st) == 0;
     if (ok) {
         uint64_t size = (uint64_t)st.st_size;
-        h->end = st.st_ino == h->inode ? max_u64(h->end, size) : size;
+        h->end = is_intact(h, &st) ? max_u64(h->end, size) : size;
         h->inode = st.st_ino;
         ok = h->end >= size + bytes || allocate(h, fd, size + bytes) ||
              allocate_from_file(b, h, fd, size + bytes);
+        h->blocks = fstat(fd, &st) == 0 ? st.st_blocks : 0;
     }
     (void)close(fd); /* nothing was written to it */
     return ok;

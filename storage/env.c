@@ -610,6 +610,15 @@ uint64_t env_used_bytes(const struct env *e)
     return ((uint64_t)info.me_last_pgno + 1) * stat.ms_psize;
 }
 
+void env_trim(struct env *e)
+{
+    int fd = -1;
+    int rc = mdb_env_get_fd(e->mdb, &fd);
+    assert(rc == 0); /* fails for NULL arguments only */
+    (void)!ftruncate(fd, (off_t)env_used_bytes(e));
+    e->ahead = 0;
+}
+
 void env_write_ahead(struct env *e)
 {
     static const uint8_t zeros[64u << 10];

@@ -59,6 +59,9 @@ uint32_t env_stamp(const struct env *e);
 /* Bytes of the data file (pages * page size); it reuses the pages of deleted
  * data but never shrinks. Any thread. */
 uint64_t env_used_bytes(const struct env *e);
+/* Frees the blocks beyond env_used_bytes(), such as those of a failed commit.
+ * Best effort. Only for the thread that writes, between its transactions. */
+void env_trim(struct env *e);
 /* Returns advice for an operator on this ERR_* of a store. Any thread. */
 const char *env_advice(int rc);
 

@@ -403,6 +403,7 @@ static void retry_checkpoint(struct replica *r)
         struct cluster_status status;
         cluster_status(r->cluster, &status);
         r->awaits_disk = status.disk.low;
+        checkpoint_set_trim(r->checkpoint, status.disk.awaits_snapshot);
         if (awaited && !status.disk.low) {
             checkpoint_retry(r->checkpoint);
         }

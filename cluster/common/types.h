@@ -195,6 +195,8 @@ struct cluster_disk {
     uint64_t budget; /* see cluster/disk_budget.h */
     uint64_t usable; /* own files and free space, less the reserve */
     bool low; /* only the reserve is left */
+    bool
+        awaits_snapshot; /* it has dropped out, and its checkpoint cannot fit */
 };
 
 /* The stores of all nodes. Sets of nodes have one bit per id. Only the leader

@@ -691,6 +691,11 @@ bool core_follows(const struct core *c)
     return !core_is_leader(c) && consensus_leader(c->raft) != 0;
 }
 
+bool core_is_omitted(const struct core *c)
+{
+    return monitor_is_omitted(c);
+}
+
 uint64_t core_applied(const struct core *c)
 {
     return c->applied;

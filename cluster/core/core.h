@@ -224,6 +224,8 @@ void core_status(const struct core *c, struct cluster_status *out);
 enum cluster_role core_role(const struct core *c);
 /* Is another node known to be the leader? */
 bool core_follows(const struct core *c);
+/* Do the other nodes go on without this one? */
+bool core_is_omitted(const struct core *c);
 uint64_t core_applied(const struct core *c);
 /* See cluster_peek(). */
 bool core_peek(const struct core *c, uint64_t index, struct bytes *out,

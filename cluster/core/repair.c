@@ -103,7 +103,7 @@ static bool send_snapshot(struct core *c, uint64_t node)
  * that would delete its data. A snapshot skips them. */
 static bool needs_smaller_state(const struct core *c, uint64_t node)
 {
-    return !roster_is_live(&c->roster, node) &&
+    return ((c->roster.live | c->outdated) & CLUSTER_NODE_BIT(node)) == 0 &&
            consensus_match(c->raft, node) < c->applied && c->state_bytes != 0 &&
            c->state_bytes < c->reports[node].snapshot_room &&
            !c->store_reports[node].snapshot_paused;

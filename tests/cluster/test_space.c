@@ -314,3 +314,11 @@ Test(space, a_snapshot_may_replace_a_checkpoint_that_does_not_fit)
     u.state.disk_free = u.log.disk_free = MIB(300);
     cr_assert_eq(space_assess(&u, true).snapshot_room, 0, "the retry fits");
 }
+
+Test(space, that_snapshot_must_also_fit_the_map)
+{
+    struct space_usage u = disk(100, 100);
+    u.map_size = u.log.used = u.pending = u.growth = MIB(100);
+    u.state_full = true;
+    cr_assert_eq(space_assess(&u, true).snapshot_room, MIB(75));
+}

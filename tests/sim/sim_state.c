@@ -319,6 +319,11 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
     return false;
 }
 
+/* A simulated write that fails takes no space. */
+void checkpoint_set_trim(struct checkpoint *c, bool trims)
+{
+}
+
 /* The simulated store has no pages. */
 void checkpoint_set_repack(struct checkpoint *c, uint64_t pages)
 {

@@ -4,6 +4,7 @@
 #include "tests/storage/scratch.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -213,6 +214,25 @@ Test(env, a_write_cut_short_is_a_full_disk_and_can_be_repeated)
     cr_assert_eq(write_with_room(e, 0), ERR_NOSPACE);
     cr_assert_eq(write_with_room(e, 10000), ERR_NOSPACE);
     cr_assert_eq(write_with_room(e, 1 << 20), 0);
+    env_close(e);
+}
+
+Test(env, trimming_frees_what_a_failed_commit_has_written)
+{
+    struct env_options opt = scratch_options("e", "log");
+    struct env *e = NULL;
+    cr_assert_neq(signal(SIGXFSZ, SIG_IGN), SIG_ERR);
+    cr_assert_eq(env_open(&e, &opt, error_line), 0);
+    int fd = open(opt.path, O_PATH | O_CLOEXEC);
+    struct stat st;
+    cr_assert_eq(write_with_room(e, 40000), ERR_NOSPACE);
+    cr_assert_eq(fstatat(fd, ENV_DATA_FILE, &st, 0), 0);
+    cr_assert_gt((uint64_t)st.st_size, env_used_bytes(e));
+    env_trim(e);
+    cr_assert_eq(fstatat(fd, ENV_DATA_FILE, &st, 0), 0);
+    cr_assert_eq((uint64_t)st.st_size, env_used_bytes(e));
+    cr_assert_eq(write_with_room(e, 1 << 20), 0);
+    cr_assert_eq(close(fd), 0);
     env_close(e);
 }
 

@@ -42,6 +42,7 @@ struct job {
     int result;
     struct repack repack;
     uint64_t repack_pages;
+    bool trims;
     /* JOB_LOAD */
     char *staging;
     struct env_options env;
@@ -85,6 +86,7 @@ struct checkpoint {
     uint32_t format;     /* likewise */
     struct repack repack; /* as of the last write */
     uint64_t repack_pages;
+    bool trims; /* see checkpoint_set_trim() */
     struct writer writer;
 };
 
@@ -214,6 +216,8 @@ static void run_write(struct job *job)
         write_rows(job->rows, job->tables, buf_bytes(&job->meta), job->format);
     if (job->result == 0) {
         repack_after(job);
+    } else if (job->trims) {
+        env_trim(tables_env(job->tables));
     }
 }
 
@@ -459,6 +463,7 @@ static void send_write(struct checkpoint *c)
     job->format = c->format;
     job->repack = c->repack;
     job->repack_pages = c->repack_pages;
+    job->trims = c->trims && c->full;
     meta_put(&job->meta, c);
     c->phase = PHASE_WRITING;
     inbox_post(c->writer.jobs, &job->item);
@@ -519,6 +524,11 @@ bool checkpoint_full(const struct checkpoint *c)
 void checkpoint_retry(struct checkpoint *c)
 {
     c->full = false;
+}
+
+void checkpoint_set_trim(struct checkpoint *c, bool trims)
+{
+    c->trims = trims;
 }
 
 void checkpoint_set_repack(struct checkpoint *c, uint64_t pages)
