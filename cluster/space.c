@@ -228,7 +228,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     uint64_t slack = saturating_sub(v.room, reserved) + v.reserve / 4;
     v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4 &&
              !log_runs_alone(u, log_space);
-    v.stuck = v.hold && u->state_full && v.room < u->growth;
+    v.stuck = u->state_full && v.room < u->growth;
     v.snapshot_room =
         v.stuck ? min_u64(u->state.disk_free, v.capacity - v.reserve) : 0;
     uint64_t growth = max_u64(u->pending, u->growth);

@@ -52,7 +52,7 @@ struct space_verdict {
     bool wait;           /* publishers wait for that checkpoint */
     bool hold; /* so does the log, or it would take the space for it */
     uint64_t log_headroom, state_headroom; /* see struct ballast_plan */
-    bool stuck; /* the log is held for a checkpoint that does not fit */
+    bool stuck;             /* a checkpoint has failed, and may still not fit */
     uint64_t snapshot_room; /* if so, the largest snapshot that fits; or 0 */
 };
 

@@ -99,14 +99,18 @@ static bool send_snapshot(struct core *c, uint64_t node)
     return due;
 }
 
-/* A node whose checkpoint does not fit takes no more entries, not even those
- * that would delete its data. A snapshot skips them. */
+/* A node whose checkpoint does not fit soon applies no more entries, not even
+ * those that would delete its data. A snapshot skips them. */
 static bool needs_smaller_state(const struct core *c, uint64_t node)
 {
-    return ((c->roster.live | c->outdated) & CLUSTER_NODE_BIT(node)) == 0 &&
-           consensus_match(c->raft, node) < c->applied && c->state_bytes != 0 &&
-           c->state_bytes < c->reports[node].snapshot_room &&
-           !c->store_reports[node].snapshot_paused;
+    const struct health_node *n = &c->monitor.health.nodes[node];
+    bool is_out =
+        ((c->roster.live | c->outdated) & CLUSTER_NODE_BIT(node)) == 0;
+    bool stands =
+        n->report.applied < c->applied && c->now >= n->advanced_ms + RETRY_MS;
+    bool fits =
+        c->state_bytes != 0 && c->state_bytes < c->reports[node].snapshot_room;
+    return is_out && stands && fits && !c->store_reports[node].snapshot_paused;
 }
 
 static void send_snapshots(struct core *c)
@@ -170,8 +174,9 @@ static bool accept_snapshot(struct core *c, const struct position *p)
             return false;
         }
         consensus_forget(c->raft);
-    } else if (fault != CLUSTER_DATA_INTACT && !core_is_leader(c) &&
-               p->index <= consensus_commit(c->raft)) {
+    } else if ((fault != CLUSTER_DATA_INTACT ||
+                c->reports[c->opt.id].snapshot_room != 0) &&
+               !core_is_leader(c) && p->index <= consensus_commit(c->raft)) {
         c->repair.keeps_log = true;
         return true;
     }

@@ -6,6 +6,8 @@
  * - An old copy has forgotten votes and entries. The node presents itself as
  *   empty, so the leader takes its vote away before it sends the snapshot.
  *
+ * A snapshot also replaces a state whose checkpoint does not fit.
+ *
  * Private to cluster/core. Owner: the cluster thread. */
 #ifndef CLUSTER_CORE_REPAIR_H
 #define CLUSTER_CORE_REPAIR_H

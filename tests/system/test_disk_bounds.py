@@ -348,17 +348,17 @@ class SnapshotTest(unittest.TestCase):
 @deep_only
 class StuckNodeTest(unittest.TestCase):
     """The last node drops out, because it cannot store a backlog that the others can."""
-    OPTIONS = ("max_queue_disk 400MiB",)
+    OPTIONS = ("max_queue_disk 700MiB",)
     KEPT = tuple(f"kept/{n}" for n in range(100))
 
-    def overfill(self, c):
+    def overfill(self, c, batch=5):
         ctl(c.nodes[0], "groups", "set", "$queue/jobs", "declared=true")
         p = publisher(c.nodes[0])
         self.assertEqual(publish_each(p, self.KEPT, b"x", retain=True), 0)
         for _ in range(300):
             if not c.nodes[-1].serving():
                 return
-            publish_each(p, ["jobs"] * 5, LARGE)
+            publish_each(p, ["jobs"] * batch, LARGE)
             time.sleep(0.1)
         self.fail("the node does not drop out")
 
@@ -382,16 +382,19 @@ class StuckNodeTest(unittest.TestCase):
             self.expect_return_after_purge(c)
 
     def test_it_returns_if_its_map_is_full(self):
-        with Cluster(3, options=self.OPTIONS) as c:
-            small = c.nodes[-1]
-            self.assertEqual(small.terminate(), 0)
-            with open(small.config, "a") as config:
-                config.write("storage_map_size 16MiB\n")
-            small.start()
-            small.wait_serving()
-            self.overfill(c)
-            self.expect_return_after_purge(c)
-            self.assertGreater(metric(small, "cluster.snapshots.installed"), 0)
+        """A small map also stops its log. With a large one, it only stops applying that."""
+        for megabytes, batch in (16, 5), (320, 50):
+            with self.subTest(megabytes=megabytes), Cluster(3, options=self.OPTIONS) as c:
+                small = c.nodes[-1]
+                self.assertEqual(small.terminate(), 0)
+                with open(small.config, "a") as config:
+                    config.write(f"storage_map_size {megabytes}MiB\n")
+                small.start()
+                small.wait_serving()
+                self.overfill(c, batch)
+                self.assertEqual(publish_each(publisher(c.nodes[0]), ["jobs"] * 200, LARGE), 0)
+                self.expect_return_after_purge(c)
+                self.assertGreater(metric(small, "cluster.snapshots.installed"), 0)
 
 
 class SlowBackup(threading.Thread):
