@@ -48,10 +48,15 @@ class SharedTest(Case):
                     members = [self.member("%d" % v, form + topic, v, qos,
                                            clean=clean) for v in VERSIONS]
                     p = self.connect("p")
-                    sent = self.publish_many(p, topic, 12, qos)
-                    # A durable QoS 2 job waits for a commit of its own.
-                    shares = [[c.message().payload for _ in range(4)]
-                              for c in members]
+                    # A group learns a member's window with its first job.
+                    sent, shares = [], []
+                    for each in (1, 4):
+                        sent += self.publish_many(p, topic, 3 * each, qos)
+                        # A durable QoS 2 job waits for a commit of its own.
+                        shares += [[c.message().payload for _ in range(each)]
+                                   for c in members]
+                        for c in members:
+                            c.ping()
                     self.assertEqual(self.shares(p, members), [[], [], []],
                                      (form, clean, qos))
                     self.assertEqual(sorted(sum(shares, [])), sorted(sent))
