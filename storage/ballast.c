@@ -22,8 +22,8 @@
 
 struct headroom {
     char *path;
-    ino_t inode;  /* a snapshot replaces the file */
-    uint64_t end; /* blocks are allocated up to this offset */
+    ino_t inode;     /* a snapshot replaces the file */
+    uint64_t end;    /* blocks are allocated up to this offset */
     blkcnt_t blocks; /* of the file at that time; env_trim() lowers them */
 };
 
