@@ -1,5 +1,6 @@
 #include "broker/session/flow/job_report.h"
 
+#include "base/saturating.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/job_list.h"
@@ -41,6 +42,12 @@ static void report_pace(struct job_list *l, uint32_t window, uint32_t limit,
     }
     uint32_t allowance =
         window_allowance(limit, rate_per_s, commit_ms(s, l->qos2));
+    /* If this node fails, such reservations become dead letters. A rate from
+     * the first few jobs is no reason to risk many. */
+    uint64_t proven = limit + max_u64(l->consumer->acked_order, 1);
+    if (l->consumer->window.once && allowance > proven) {
+        allowance = (uint32_t)proven;
+    }
     uint32_t skipped = l->prefetch == 0 ? l->skipped_count : 0;
     const struct job_pace pace = {
         .window = (uint16_t)(lesser(window, max) + skipped),

@@ -1,6 +1,7 @@
 /* Jobs of durable groups: reservations, the window, and what is reported. */
 #include "job_rig.h"
 
+#include "broker/session/core/host_state.h"
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/job_tick.h"
 #include "broker/session/flow/jobs.h"
@@ -92,6 +93,22 @@ Test(jobs, the_allowance_covers_the_commit_time)
     rig.manual = false;
     pass_ms(20);
     cr_assert_gt(last_report(REPORT_PACE, m.job.member).allowance, 200);
+}
+
+Test(jobs, two_quick_jobs_reserve_two_of_those_that_get_no_second_delivery)
+{
+    struct membership m = clean_member();
+    m.job.single_attempt = true;
+    assign(&m, 1, 3);
+    for (uint64_t id = 1; id <= 2; id++) {
+        uint16_t packet_id = expect_job(m.client, id);
+        pass_ms(3);
+        host_state(&rig.host)->commit_ms = 100;
+        puback(m.client, packet_id);
+    }
+    pass_ms(JOB_TICK_MS);
+    struct command_report pace = last_report(REPORT_PACE, m.job.member);
+    cr_assert_eq(pace.allowance, pace.limit + 2);
 }
 
 Test(jobs, memory_pressure_lowers_the_allowance_to_twenty)
