@@ -312,6 +312,7 @@ class BridgeTest(unittest.TestCase):
     def test_a_replay_does_not_replace_a_newer_retained_message(self):
         remote = self.start("max_packet_size 2000")
         node = self.bridge(remote, "topic state out 1", "cleansession true")
+        wait_until(lambda: "state" in str(node.api("/api/v5/subscriptions")), 60, "the bridge")
         client = self.connect(node)
         for payload in (b"old" * 1000, b"new"):
             client.publish("state", payload, 1, retain=True)
