@@ -487,7 +487,7 @@ if(TARGET avocetd)
   # In the deep tier, each shop runs through every fault, and a pool has 5,000 connections.
   set_tests_properties(system_shop system_shop_libraries system_connections PROPERTIES TIMEOUT 900)
   # There, these start a cluster for each shortage.
-  set_tests_properties(system_draining system_shortages PROPERTIES TIMEOUT 900)
+  set_tests_properties(system_disk_bounds system_draining system_shortages PROPERTIES TIMEOUT 900)
 
   # Long tests start first, so that short ones fill the gaps at the end. The longest,
   # and those that take several slots, must not wait until the very end.

@@ -4,7 +4,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import wait_until
+from harness import bulk_options, wait_until
 from test_disk_bounds import MIB, cluster_on_disks, disk_bound, publish_each, publisher
 from test_disk_shortage import QUEUE, group
 from test_storage import fill_disk, offline
@@ -182,7 +182,7 @@ class StoppedNodeTest(DrainingCase):
         cluster.start()
 
     def drain(self, choose_stopped, count=1300):
-        with cluster_on_disks(3, 384) as c:
+        with cluster_on_disks(3, 384, options=bulk_options()) as c:
             self.store_jobs(c.leader(), count)
             self.shrink_logs(c)
             shortages.fill_disks(c.nodes)

@@ -13,7 +13,7 @@ import unittest
 
 import mqtt
 from ctl import ctl
-from harness import PASSWORD, Cluster, wait_until
+from harness import PASSWORD, Cluster, bulk_options, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
 from test_slow_nodes import use_faulty_disk
 from test_storage import control, data, fill_disk, small_disk
@@ -348,7 +348,7 @@ class SnapshotTest(unittest.TestCase):
 @deep_only
 class StuckNodeTest(unittest.TestCase):
     """The last node drops out, because it cannot store a backlog that the others can."""
-    OPTIONS = ("max_queue_disk 700MiB",)
+    OPTIONS = ("max_queue_disk 700MiB", *bulk_options())
     KEPT = tuple(f"kept/{n}" for n in range(100))
 
     def overfill(self, c, batch=5):
