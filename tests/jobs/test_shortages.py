@@ -107,11 +107,14 @@ class Shortages:
         await_alarm(self.shop.node, "disk_full")
 
     def last_floor(self):
-        self.disk(1 / 4)
-        for node in self.nodes:
+        def take_the_rest(node):
             pathlib.Path(data(node, "ballast")).unlink(missing_ok=True)
             shortages.take_all_but(node, 0)
-            wait_until(lambda n=node: gauge(n, "disk_available_bytes") < 4.25 * MIB, PATIENCE_S,
+            return gauge(node, "disk_available_bytes") < 4.25 * MIB
+
+        self.disk(1 / 4)
+        for node in self.nodes:
+            wait_until(lambda n=node: take_the_rest(n), PATIENCE_S,
                        "only the state's headroom is left")
 
     def memory(self):
