@@ -555,10 +555,10 @@ if(SANITIZE MATCHES "thread" AND TEST system_broadcast)
   # Beside other clusters, these no longer get the CPU time that they assume.
   set_tests_properties(system_admin_emqx system_admin_operate system_backlog system_bridge_refusals
     system_broadcast system_clean_sessions system_connections system_damaged_disks
-    system_delayed_search system_detours system_disk_bounds system_faults_2 system_faults_3
-    system_full_moves system_full_remedies system_gate system_keys system_large_lists
-    system_letter_replay system_proxy_suites system_queue_life system_side_lanes
-    system_timeouts_full_disk
+    system_delayed_search system_detours system_disk_bounds system_disk_budget system_faults_2
+    system_faults_3 system_full_moves system_full_remedies system_gate system_keys
+    system_large_lists system_letter_replay system_proxy_suites system_queue_life
+    system_side_lanes system_timeouts_full_disk
     PROPERTIES RUN_SERIAL TRUE)
   # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
   set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
