@@ -88,7 +88,11 @@ class BadHalfTest(FullNode, unittest.TestCase):
                 reject(consumer, job)
             else:
                 consumer.ack(mqtt.PUBACK, job.id)
-        wait_until(lambda: self.send(["jobs/new"], False), 40, "publishing resumes")
+        reserve = gauge(self.node, "disk_reserve_bytes")
+        wait_until(lambda: gauge(self.node, "disk_available_bytes") > reserve, 40,
+                   "the reserve is whole again")
+        # The dead letters take as much space as all the jobs did.
+        self.remedy("dead-letters", "delete", QUEUE, "--all")
 
 
 @deep_only
