@@ -75,8 +75,7 @@ struct cluster_events {
 
     /* Asked before each entry. False: the state machine has too much that no
      * checkpoint has yet; a later turn asks again. `omitted`: the others go on
-     * without this node, so it may wait for as long as it needs. May be NULL.
-     */
+     * without this node, so it may wait for as long as it needs. May be NULL. */
     bool (*can_apply)(void *ctx, bool omitted);
     /* The applied state's calendar at this cluster time. May be NULL. */
     struct cluster_calendar (*calendar)(void *ctx, uint64_t now_ms);
@@ -195,7 +194,7 @@ struct cluster_disk {
     uint64_t reserve;
     uint64_t budget; /* see cluster/disk_budget.h */
     uint64_t usable; /* own files and free space, less the reserve */
-    bool low;        /* only the reserve is left */
+    bool low; /* only the reserve is left */
     /* It has dropped out, and its checkpoint does not fit. */
     bool awaits_snapshot;
 };
@@ -263,14 +262,14 @@ struct cluster_status {
     uint64_t incarnation; /* 0: not open */
     uint32_t level;
     uint32_t origin; /* tells clusters apart; 0: this node is in none yet */
-    bool lease;      /* this node may acknowledge */
-    bool removed;    /* this node was; it may still know itself as a member */
+    bool lease;   /* this node may acknowledge */
+    bool removed; /* this node was; it may still know itself as a member */
     uint64_t proposals_pending, proposals_pending_bytes;
     uint64_t log_cache_bytes;
     /* Bytes, the smallest of the voters; 0: unknown. Followers learn them from
      * the leader. */
     uint64_t storage_capacity, memory_capacity;
-    uint64_t behind;     /* nodes that publishers wait for, bit per id */
+    uint64_t behind; /* nodes that publishers wait for, bit per id */
     uint32_t paused_ms;  /* for how long publishers have been waiting */
     uint32_t stalled_ms; /* entries wait here, and none was applied so long */
     uint32_t waited_ms;  /* age of this node's oldest unapplied proposal */
@@ -286,8 +285,8 @@ struct cluster_status {
     uint64_t founders_missing;
     /* A linked node that belongs to another cluster of the same name, or 0. */
     uint64_t foreign_node;
-    uint64_t foreign;   /* all such nodes, bit per id */
-    uint64_t forked;    /* those with this identity, but a different history */
+    uint64_t foreign; /* all such nodes, bit per id */
+    uint64_t forked;  /* those with this identity, but a different history */
     uint64_t successor; /* a restored one that replaces this cluster, or 0 */
     bool halted; /* this node does not serve because of that, or of a fork */
     /* A linked node that has applied entries which this one lacks, or 0. */
