@@ -92,9 +92,13 @@ class LargeMessageTest(unittest.TestCase):
 
     @deep_only
     def test_a_long_wait_raises_an_alarm_with_the_remedy(self):
+        # The rate does not shrink with the payload: heartbeats wait in the relay's buffer.
+        total = 15_000_000
         for node in (self.near, self.far):
-            self.network.throttle(self.leader.number, node.number, len(PAYLOAD) // 9)
-        self.connect(self.leader, "sender").publish("durable/1", PAYLOAD, qos=1, wait=False)
+            self.network.throttle(self.leader.number, node.number, total // 9)
+        sender = self.connect(self.leader, "sender")
+        for _ in range(total // len(PAYLOAD)):
+            sender.publish("durable/1", PAYLOAD, qos=1, wait=False)
         wait_until(lambda: "lower max_packet_size" in self.leader.tail(), PATIENCE, "the alarm")
 
     def test_transient_messages_share_the_path_with_the_log(self):
