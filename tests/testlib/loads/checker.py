@@ -202,9 +202,19 @@ def check(load, record):
     return found
 
 
+def uses_mesh(load):
+    """Whether another node than the publisher's has a subscriber. A group spans two nodes."""
+    nodes = load.setting.nodes
+    return nodes > 1 and any(s.kind == g.GROUP or (s.place - load.place) % nodes != 0
+                             for s in load.subscribers)
+
+
 def is_certain(load, record, finding):
     """False if a busy machine can explain the finding."""
     if finding.rule in STATISTICAL_RULES:
+        return False
+    # A stored message passes transient ones after LINE_MESH_WAIT_MS, which no commit need show.
+    if finding.rule == "done-order" and uses_mesh(load):
         return False
     has_time_limit = finding.rule in TIME_LIMITED_RULES or load.is_paced_by_subscriber
     return not has_time_limit or max(commit_times(record)) < STALL_S
