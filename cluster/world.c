@@ -279,7 +279,7 @@ static void on_staged(void *ctx, struct bytes meta)
         log_notice("cluster",
                    "discarded a snapshot that is not needed index=%llu",
                    (unsigned long long)index);
-        snapshots_unstage(c->snapshots);
+        snapshots_discard(c->snapshots);
         return;
     }
     /* The user is going to replace the environment that streams read. */

@@ -5,11 +5,13 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "cluster/common/message.h"
 #include "cluster/common/types.h"
 #include "cluster/net/hello_dialer.h"
 #include "cluster/snapshot/receive.h"
 #include "cluster/snapshot/stream.h"
+#include "storage/dir.h"
 
 #include <assert.h>
 #include <unistd.h>
@@ -43,6 +45,7 @@ struct snapshots {
     struct sending sending[CLUSTER_NODES_MAX + 1]; /* by node; 0: the export */
     uint64_t highest; /* node that has used its place; bounds the loops */
     struct snapshot_receive *receiving;
+    struct thread *remover; /* of a discarded snapshot, or NULL */
     bool stopped; /* no events any more */
     bool staged;  /* the staging directory is in use by what was received */
     uint64_t pause_ms;  /* of the last pause; 0: the last snapshot did fit */
@@ -96,6 +99,14 @@ static void close_export(struct sending *to)
     }
 }
 
+static void join_remover(struct snapshots *s)
+{
+    if (s->remover != NULL) {
+        thread_join(s->remover);
+        s->remover = NULL;
+    }
+}
+
 void snapshots_destroy(struct snapshots *s)
 {
     if (s == NULL) {
@@ -107,6 +118,7 @@ void snapshots_destroy(struct snapshots *s)
         close_export(&s->sending[node]);
     }
     assert(s->receiving == NULL);
+    join_remover(s);
     channel_context_unref(s->opt.tls);
     mem_free(s);
 }
@@ -390,6 +402,7 @@ void snapshots_receive(struct snapshots *s, struct channel *channel,
         channel_close(channel); /* the sender tries again later */
         return;
     }
+    join_remover(s);
     const struct env *state = tables_env(s->state);
     struct snapshot_receive_options opt = {
         .node = node,
@@ -477,6 +490,21 @@ void snapshots_unstage(struct snapshots *s)
 {
     assert(s->staged);
     s->staged = false; /* the directory is emptied before its next use */
+}
+
+static void remove_staging(void *arg)
+{
+    const struct snapshots *s = arg;
+    (void)dir_remove(s->opt.staging);
+}
+
+/* Unlinking a large file can take seconds. If it fails, or no thread can be
+ * had, the space returns with the next snapshot. */
+void snapshots_discard(struct snapshots *s)
+{
+    assert(s->remover == NULL);
+    snapshots_unstage(s);
+    s->remover = thread_try_start("snapshot-remove", remove_staging, s);
 }
 
 void snapshots_message(struct snapshots *s, struct inbox_item *item)

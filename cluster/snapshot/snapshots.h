@@ -87,6 +87,8 @@ void snapshots_unpin(struct snapshots *s, uint64_t pinned_bytes);
 void snapshots_receive(struct snapshots *s, struct channel *channel,
                        uint64_t node, struct bytes rest);
 void snapshots_unstage(struct snapshots *s);
+/* The same for one that is not installed: frees its space in the background. */
+void snapshots_discard(struct snapshots *s);
 bool snapshots_receiving(const struct snapshots *s);
 /* Of the one that is arriving; otherwise 0. */
 uint64_t snapshots_received_bytes(const struct snapshots *s);

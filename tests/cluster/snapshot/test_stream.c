@@ -357,6 +357,44 @@ Test(snapshot_stream, a_snapshot_that_breaks_off_is_counted)
     snapshots_destroy(s);
 }
 
+static void discard_staged(void *ctx, struct bytes meta)
+{
+    cr_assert(scratch_exists("staging"));
+    snapshots_discard(*(struct snapshots **)ctx);
+}
+
+Test(snapshot_stream, a_discarded_snapshot_frees_its_space)
+{
+    static const struct snapshots_events events = {.staged = discard_staged};
+    struct env_options staging = scratch_options("staging", "state");
+    struct snapshots *s = NULL;
+    s = snapshots_create(
+        &(struct snapshots_options){.done = inbox,
+                                    .staging = staging.path,
+                                    .map_bytes = staging.map_bytes,
+                                    .events = &events,
+                                    .ctx = (void *)&s});
+    snapshots_state(s, state);
+    struct buf frames = {0};
+    record(&frames);
+    wire_encode(&frames, WIRE_SNAPSHOT_END, (struct bytes){0});
+    for (int i = 0; i < 2; i++) { /* the next one follows at once */
+        int fds[2];
+        socket_pair(fds);
+        received = NULL;
+        snapshots_receive(s, &(struct channel){.fd = fds[1]}, 1,
+                          buf_bytes(&frames));
+        run_until(receiver_ended);
+        cr_assert(received->ok, "%s", received->why);
+        snapshots_message(s, &received->item);
+        close(fds[0]);
+    }
+    snapshots_stop(s);
+    snapshots_destroy(s);
+    cr_assert_not(scratch_exists("staging"));
+    buf_close(&frames);
+}
+
 static void ignore_checkpoint(void *ctx)
 {
 }
