@@ -393,6 +393,15 @@ static void stop_step(struct replica *r)
     }
 }
 
+static enum checkpoint_retries retries_for(const struct cluster_status *status)
+{
+    if (!status->disk.awaits_snapshot) {
+        return CHECKPOINT_RETRIES_KEEP;
+    }
+    return status->progress.snapshot_bytes > 0 ? CHECKPOINT_RETRIES_PAUSED
+                                               : CHECKPOINT_RETRIES_TRIM;
+}
+
 /* With space, the log catches up at full speed. If the checkpoint sat out its
  * pause meanwhile, can_apply() would not bound the unwritten state. */
 static void retry_checkpoint(struct replica *r)
@@ -403,7 +412,7 @@ static void retry_checkpoint(struct replica *r)
         struct cluster_status status;
         cluster_status(r->cluster, &status);
         r->awaits_disk = status.disk.low;
-        checkpoint_set_trim(r->checkpoint, status.disk.awaits_snapshot);
+        checkpoint_set_retries(r->checkpoint, retries_for(&status));
         if (awaited && !status.disk.low) {
             checkpoint_retry(r->checkpoint);
         }

@@ -320,7 +320,7 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
 }
 
 /* A simulated write that fails takes no space. */
-void checkpoint_set_trim(struct checkpoint *c, bool trims)
+void checkpoint_set_retries(struct checkpoint *c, enum checkpoint_retries how)
 {
 }
 

@@ -86,7 +86,7 @@ struct checkpoint {
     uint32_t format;     /* likewise */
     struct repack repack; /* as of the last write */
     uint64_t repack_pages;
-    bool trims; /* see checkpoint_set_trim() */
+    enum checkpoint_retries retries;
     struct writer writer;
 };
 
@@ -463,7 +463,7 @@ static void send_write(struct checkpoint *c)
     job->format = c->format;
     job->repack = c->repack;
     job->repack_pages = c->repack_pages;
-    job->trims = c->trims && c->full;
+    job->trims = c->retries != CHECKPOINT_RETRIES_KEEP && c->full;
     meta_put(&job->meta, c);
     c->phase = PHASE_WRITING;
     inbox_post(c->writer.jobs, &job->item);
@@ -485,6 +485,9 @@ static bool can_replace(struct checkpoint *c, uint64_t now_ms)
 
 static void continue_failed_write(struct checkpoint *c, uint64_t now_ms)
 {
+    if (c->full && c->retries == CHECKPOINT_RETRIES_PAUSED) {
+        return;
+    }
     if (c->retry_ms == 0) {
         c->retry_ms = now_ms + c->pause_ms;
     }
@@ -526,9 +529,9 @@ void checkpoint_retry(struct checkpoint *c)
     c->full = false;
 }
 
-void checkpoint_set_trim(struct checkpoint *c, bool trims)
+void checkpoint_set_retries(struct checkpoint *c, enum checkpoint_retries how)
 {
-    c->trims = trims;
+    c->retries = how;
 }
 
 void checkpoint_set_repack(struct checkpoint *c, uint64_t pages)

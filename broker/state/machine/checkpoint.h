@@ -56,9 +56,13 @@ bool checkpoint_full(const struct checkpoint *c);
 /* There is space again: a write that waits for it is retried in the next step.
  * checkpoint_full() is false until that attempt fails. */
 void checkpoint_retry(struct checkpoint *c);
-/* A write that fails takes all free space, and normally keeps it for its retry.
- * With `trims`, a retry that fails gives it back, so that a snapshot fits. */
-void checkpoint_set_trim(struct checkpoint *c, bool trims);
+/* A write that fails takes all free space, which a snapshot may need. */
+enum checkpoint_retries {
+    CHECKPOINT_RETRIES_KEEP,   /* it stays for the next retry */
+    CHECKPOINT_RETRIES_TRIM,   /* a retry that fails gives it back */
+    CHECKPOINT_RETRIES_PAUSED, /* none begins while checkpoint_full() */
+};
+void checkpoint_set_retries(struct checkpoint *c, enum checkpoint_retries how);
 /* Cut one as soon as possible. */
 void checkpoint_ask(struct checkpoint *c);
 /* Unless `pages` is 0, checkpoints follow each other until the tables that have

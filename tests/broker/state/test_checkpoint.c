@@ -438,6 +438,29 @@ Test(checkpoint, a_failed_write_is_replaced_after_its_rows_are_deleted)
     node_close(n);
 }
 
+Test(checkpoint, a_failed_write_waits_while_retries_are_paused)
+{
+    static const uint8_t large[2U << 20];
+    struct node *n = node_open_map(1U << 20);
+    publish(n, "large", bytes_of(large, sizeof large));
+    checkpoint_ask(n->checkpoint);
+    wait_full(n);
+    publish(n, "large", bytes_str(""));
+    checkpoint_set_retries(n->checkpoint, CHECKPOINT_RETRIES_PAUSED);
+    for (uint64_t turn = 1; turn <= 20; turn++) {
+        (void)checkpoint_step(n->checkpoint, turn * 60000, 0, false);
+        (void)nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+        (void)event_base_loop(n->base, EVLOOP_NONBLOCK);
+    }
+    cr_assert_eq(n->done, 0);
+    checkpoint_set_retries(n->checkpoint, CHECKPOINT_RETRIES_TRIM);
+    while (checkpoint_step(n->checkpoint, 2000000, 0, false)) {
+    }
+    wait_done(n, 1);
+    cr_assert_eq(expect_whole(n), n->index);
+    node_close(n);
+}
+
 /* ---- snapshots */
 
 static void stage(struct node *from, const char *staging)
