@@ -166,9 +166,7 @@ void cluster_pressure_status(const struct cluster *c,
         .budget = p->verdict.budget,
         .usable = p->usable.bytes,
         .low = p->verdict.low,
-        /* Another program would take the space that is freed for it. */
-        .awaits_snapshot =
-            p->verdict.stuck && !u->contested && core_is_omitted(c->core),
+        .awaits_snapshot = p->verdict.stuck && core_is_omitted(c->core),
     };
 }
 

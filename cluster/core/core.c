@@ -361,6 +361,7 @@ static bool can_apply(const struct core *c)
 {
     return !c->installing && c->applied < consensus_commit(c->raft) &&
            !monitor_is_frozen(c) && !repair_suspends(c) &&
+           !repair_awaits_snapshot(c) &&
            (c->events->can_apply == NULL ||
             c->events->can_apply(c->ctx, monitor_is_omitted(c)));
 }

@@ -60,6 +60,16 @@ bool repair_suspends(const struct core *c)
     return leader->present && leader->fault == CLUSTER_DATA_INTACT;
 }
 
+static bool is_stuck(const struct core *c)
+{
+    return c->reports[c->opt.id].snapshot_room != 0;
+}
+
+bool repair_awaits_snapshot(const struct core *c)
+{
+    return c->repair.overtook && is_stuck(c) && monitor_is_omitted(c);
+}
+
 bool repair_isolates(const struct core *c)
 {
     return c->repair.fault >= CLUSTER_DATA_STALE;
@@ -99,18 +109,15 @@ static bool send_snapshot(struct core *c, uint64_t node)
     return due;
 }
 
-/* A node whose checkpoint does not fit soon applies no more entries, not even
- * those that would delete its data. A snapshot skips them. */
+/* Deletions may not help a node whose checkpoint does not fit: it may have
+ * stopped applying, or they concern only rows that it has written before. */
 static bool needs_smaller_state(const struct core *c, uint64_t node)
 {
-    const struct health_node *n = &c->monitor.health.nodes[node];
     bool is_out =
         ((c->roster.live | c->outdated) & CLUSTER_NODE_BIT(node)) == 0;
-    bool stands =
-        n->report.applied < c->applied && c->now >= n->advanced_ms + RETRY_MS;
     bool fits =
         c->state_bytes != 0 && c->state_bytes < c->reports[node].snapshot_room;
-    return is_out && stands && fits && !c->store_reports[node].snapshot_paused;
+    return is_out && fits && !c->store_reports[node].snapshot_paused;
 }
 
 static void send_snapshots(struct core *c)
@@ -147,6 +154,7 @@ void core_snapshot_sent(struct core *c, uint64_t node, bool ok)
 
 void repair_tick(struct core *c)
 {
+    c->repair.overtook &= monitor_is_omitted(c);
     if (repair_suspends(c)) {
         core_close_own(c);
     }
@@ -163,8 +171,10 @@ void repair_tick(struct core *c)
 static bool accept_snapshot(struct core *c, const struct position *p)
 {
     enum cluster_data_fault fault = c->repair.fault;
+    bool replaces = fault != CLUSTER_DATA_INTACT || is_stuck(c);
+    c->repair.overtook = is_stuck(c) && p->index < c->applied;
     if (p->index < c->applied || fault == CLUSTER_DATA_DELETED ||
-        (fault == CLUSTER_DATA_INTACT && p->index == c->applied)) {
+        (!replaces && p->index == c->applied)) {
         return false;
     }
     if (fault == CLUSTER_DATA_STALE) {
@@ -174,9 +184,8 @@ static bool accept_snapshot(struct core *c, const struct position *p)
             return false;
         }
         consensus_forget(c->raft);
-    } else if ((fault != CLUSTER_DATA_INTACT ||
-                c->reports[c->opt.id].snapshot_room != 0) &&
-               !core_is_leader(c) && p->index <= consensus_commit(c->raft)) {
+    } else if (replaces && !core_is_leader(c) &&
+               p->index <= consensus_commit(c->raft)) {
         c->repair.keeps_log = true;
         return true;
     }

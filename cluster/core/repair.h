@@ -19,6 +19,7 @@ struct core;
 struct repair {
     enum cluster_data_fault fault;
     bool keeps_log; /* the snapshot that is being installed */
+    bool overtook;  /* it is stuck, and the last snapshot was too old */
     /* The leader's next attempts, in boot_ms. */
     uint64_t hand_over_at;
     uint64_t send_at[CLUSTER_NODES_MAX + 1];
@@ -26,6 +27,8 @@ struct repair {
 
 /* The node neither applies entries nor serves clients. */
 bool repair_suspends(const struct core *c);
+/* The node applies no entries, so that the next snapshot is not too old. */
+bool repair_awaits_snapshot(const struct core *c);
 /* The node takes no part in Raft. */
 bool repair_isolates(const struct core *c);
 /* Those of these peers (bit per id) that report no fault. */

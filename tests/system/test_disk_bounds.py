@@ -13,7 +13,7 @@ import unittest
 
 import mqtt
 from ctl import ctl
-from harness import PASSWORD, Cluster, bulk_options, wait_until
+from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
 from test_slow_nodes import use_faulty_disk
 from test_storage import control, data, fill_disk, small_disk
@@ -343,58 +343,6 @@ class SnapshotTest(unittest.TestCase):
             os.remove(data(follower, "other"))
             follower.wait_serving(60)
             self.assertEqual(metric(follower, "cluster.snapshots.installed"), 1)
-
-
-@deep_only
-class StuckNodeTest(unittest.TestCase):
-    """The last node drops out, because it cannot store a backlog that the others can."""
-    OPTIONS = ("max_queue_disk 700MiB", *bulk_options())
-    KEPT = tuple(f"kept/{n}" for n in range(100))
-
-    def overfill(self, c, batch=5):
-        ctl(c.nodes[0], "groups", "set", "$queue/jobs", "declared=true")
-        p = publisher(c.nodes[0])
-        self.assertEqual(publish_each(p, self.KEPT, b"x", retain=True), 0)
-        for _ in range(300):
-            if not c.nodes[-1].serving():
-                return
-            publish_each(p, ["jobs"] * batch, LARGE)
-            time.sleep(0.1)
-        self.fail("the node does not drop out")
-
-    def expect_return_after_purge(self, c):
-        small = c.nodes[-1]
-        ctl(c.nodes[0], "queues", "purge", "$queue/jobs", "--yes")
-        small.wait_serving(120)
-        reader = mqtt.Client(small.mqtt)
-        reader.subscribe("kept/#", 1)
-        self.assertCountEqual([reader.message().topic for _ in self.KEPT], self.KEPT)
-
-    def test_it_returns_if_its_disk_gains_less_space_than_the_backlog_needs(self):
-        with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
-            small = c.nodes[-1]
-            take_space(small, 3)
-            self.overfill(c)
-            failures = small.log_count("no space to write the state")
-            os.remove(data(small, "other"))
-            wait_until(lambda: small.log_count("no space to write the state") > failures, 60,
-                       "the checkpoint takes the freed space, and still does not fit")
-            self.expect_return_after_purge(c)
-
-    def test_it_returns_if_its_map_is_full(self):
-        """A small map also stops its log. With a large one, it only stops applying that."""
-        for megabytes, batch in (16, 5), (320, 50):
-            with self.subTest(megabytes=megabytes), Cluster(3, options=self.OPTIONS) as c:
-                small = c.nodes[-1]
-                self.assertEqual(small.terminate(), 0)
-                with open(small.config, "a") as config:
-                    config.write(f"storage_map_size {megabytes}MiB\n")
-                small.start()
-                small.wait_serving()
-                self.overfill(c, batch)
-                self.assertEqual(publish_each(publisher(c.nodes[0]), ["jobs"] * 200, LARGE), 0)
-                self.expect_return_after_purge(c)
-                self.assertGreater(metric(small, "cluster.snapshots.installed"), 0)
 
 
 class SlowBackup(threading.Thread):

@@ -175,3 +175,70 @@ Test(full_disk, a_stuck_node_gets_a_snapshot_only_if_it_fits,
     core_hold_log(nodes[follower].core, false);
     assert_follower_returns();
 }
+
+static void commit_entries(void)
+{
+    for (uint64_t i = 1; i <= 10; i++) {
+        cr_assert_eq(propose(leader, i), 0);
+        run(100);
+    }
+}
+
+static bool follower_is_current(void)
+{
+    return core_applied(nodes[follower].core) ==
+           core_applied(nodes[leader].core);
+}
+
+/* The follower has dropped out, but applies faster than a snapshot arrives. */
+static void outrun_snapshot(void)
+{
+    cluster_start();
+    leader = leader_id();
+    follower = follower_id();
+    const struct resource_report r = {
+        .disk_low = true, .behind = true, .snapshot_room = 1};
+    core_turn(nodes[follower].core, now, wall_ms(follower));
+    core_report_resources(nodes[follower].core, &r);
+    run(HEALTH_OMIT_MS + (2 * LEASE));
+    cr_assert(core_is_omitted(nodes[follower].core));
+    struct buf position = {0};
+    core_position(nodes[leader].core, &position);
+    commit_entries();
+    cr_assert(follower_is_current());
+    cr_assert_not(core_install(nodes[follower].core, buf_bytes(&position)));
+    buf_close(&position);
+}
+
+TestSuite(old_snapshot, .init = outrun_snapshot, .fini = cluster_end);
+
+Test(old_snapshot, the_node_waits_for_the_next_one)
+{
+    commit_entries();
+    cr_assert_not(follower_is_current());
+    cr_assert(offer_snapshot());
+    report_snapshot_room(0);
+    assert_follower_returns();
+}
+
+Test(old_snapshot, the_next_one_need_not_be_newer_than_the_node)
+{
+    cr_assert(offer_snapshot());
+}
+
+Test(old_snapshot, the_node_applies_again_when_it_has_space)
+{
+    commit_entries();
+    report_snapshot_room(0);
+    commit_entries();
+    cr_assert(follower_is_current());
+}
+
+Test(old_snapshot, the_node_applies_again_when_the_majority_needs_it)
+{
+    commit_entries();
+    link_set(third_id(), leader, false);
+    link_set(third_id(), follower, false);
+    run(UINT64_C(10) * LEASE);
+    cr_assert(follower_is_current());
+}

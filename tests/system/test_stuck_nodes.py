@@ -1,0 +1,107 @@
+"""The last node drops out, because it cannot store a backlog that the others can. It returns by
+itself after deletions."""
+import contextlib
+import os
+import time
+import unittest
+
+import mqtt
+from ctl import ctl
+from harness import Cluster, bulk_options, wait_until
+from test_disk_bounds import LARGE, cluster_on_disks, publish_each, publisher, take_space
+from test_resources import metric
+from test_storage import data
+
+
+class StuckNodeTest(unittest.TestCase):
+    OPTIONS = ("max_queue_disk 700MiB", *bulk_options())
+    KEPT = tuple(f"kept/{n}" for n in range(100))
+
+    def overfill(self, c, batch=5, pause_s=0.1):
+        ctl(c.nodes[0], "groups", "set", "$queue/jobs", "declared=true")
+        p = publisher(c.nodes[0])
+        self.assertEqual(publish_each(p, self.KEPT, b"x", retain=True), 0)
+        for _ in range(300):
+            if not c.nodes[-1].serving():
+                return
+            publish_each(p, ["jobs"] * batch, LARGE)
+            time.sleep(pause_s)
+        self.fail("the node does not drop out")
+
+    def limit_map(self, node, megabytes):
+        self.assertEqual(node.terminate(), 0)
+        with open(node.config, "a") as config:
+            config.write(f"storage_map_size {megabytes}MiB\n")
+        node.start()
+        node.wait_serving()
+
+    def expect_return_after_purge(self, c, queue="$queue/jobs", traffic=lambda: None):
+        small = c.nodes[-1]
+        ctl(c.nodes[0], "queues", "purge", queue, "--yes")
+        wait_until(lambda: traffic() or small.serving(), 120, "the node returns")
+        reader = mqtt.Client(small.mqtt)
+        reader.subscribe("kept/#", 1)
+        self.assertCountEqual([reader.message().topic for _ in self.KEPT], self.KEPT)
+
+    def expect_return_after_space_is_freed(self, free):
+        with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
+            small = c.nodes[-1]
+            take_space(small, 3)
+            self.overfill(c)
+            failures = small.log_count("no space to write the state")
+            free(small)
+            wait_until(lambda: small.log_count("no space to write the state") > failures, 60,
+                       "the checkpoint takes the freed space, and still does not fit")
+            self.expect_return_after_purge(c)
+
+    def test_it_returns_if_its_disk_gains_less_space_than_the_backlog_needs(self):
+        self.expect_return_after_space_is_freed(lambda node: os.remove(data(node, "other")))
+
+    def test_it_returns_after_another_program_has_briefly_used_that_space(self):
+        def free_twice(node):
+            os.remove(data(node, "other"))
+            time.sleep(0.25)
+            with contextlib.suppress(OSError):  # the checkpoint came first
+                take_space(node, 1)
+            time.sleep(0.25)
+            os.remove(data(node, "other"))
+        self.expect_return_after_space_is_freed(free_twice)
+
+    def test_it_returns_if_its_map_is_full(self):
+        """A small map also stops its log. With a large one, it only stops applying that."""
+        for megabytes, batch in (16, 5), (320, 50):
+            with self.subTest(megabytes=megabytes), Cluster(3, options=self.OPTIONS) as c:
+                small = c.nodes[-1]
+                self.limit_map(small, megabytes)
+                self.overfill(c, batch)
+                self.assertEqual(publish_each(publisher(c.nodes[0]), ["jobs"] * 200, LARGE), 0)
+                self.expect_return_after_purge(c)
+                self.assertGreater(metric(small, "cluster.snapshots.installed"), 0)
+
+    def fill_map_with_two_queues(self, c):
+        """The node still applies its log, but deleting `old` does not shrink its checkpoint."""
+        self.limit_map(c.nodes[-1], 160)
+        ctl(c.nodes[0], "groups", "set", "$queue/old", "declared=true")
+        p = publisher(c.nodes[0])
+        for _ in range(135):
+            publish_each(p, ["old"] * 10, LARGE)
+            time.sleep(0.05)
+        self.overfill(c, pause_s=0.25)
+
+    def test_it_returns_to_an_idle_cluster_after_older_data_is_deleted(self):
+        with Cluster(3, options=self.OPTIONS) as c:
+            self.fill_map_with_two_queues(c)
+            self.expect_return_after_purge(c, "$queue/old")
+            self.assertEqual(c.nodes[-1].log_count("snapshot received"), 1)
+
+    def test_it_returns_to_a_busy_cluster_after_older_data_is_deleted(self):
+        with Cluster(3, options=self.OPTIONS) as c:
+            self.fill_map_with_two_queues(c)
+            p = publisher(c.nodes[0])
+            self.expect_return_after_purge(
+                c, "$queue/old", lambda: self.assertEqual(publish_each(p, ["jobs"], b"x"), 0))
+            self.assertLessEqual(c.nodes[-1].log_count("snapshot received"), 2)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
