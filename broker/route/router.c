@@ -197,7 +197,7 @@ static struct router_entry *entry_at(const struct router *r,
     return entry_of(filter_node_at(r->index, place->filter));
 }
 
-static bool is_name(struct bytes full)
+bool router_is_name(struct bytes full)
 {
     struct topic_filter parsed;
     return full.p[0] == '$' && topic_filter_parse(&parsed, full) == 0 &&
@@ -242,7 +242,7 @@ bool router_add(struct router *r, struct bytes full,
                                         .position = e->receiver_count});
     receivers_push(e, receiver);
     r->generation++;
-    bool name = is_name(full);
+    bool name = router_is_name(full);
     bool first = e->receiver_count == 1;
     r->names += name && first;
     r->transients[o->qos] += !name && !o->durable;
@@ -256,7 +256,7 @@ bool router_remove(struct router *r, struct router_subscriber *s,
     struct router_place place = s->places[number];
     struct filter_node *node = filter_node_at(r->index, place.filter);
     struct router_entry *e = entry_of(node);
-    bool name = is_name(filter_node_filter(r->index, node));
+    bool name = router_is_name(filter_node_filter(r->index, node));
     const struct router_receiver *old = receiver_at(e, place.position);
     r->transients[old->qos] -= !name && !old->durable;
     struct router_receiver last = *receiver_at(e, e->receiver_count - 1);
@@ -317,7 +317,7 @@ void router_change(struct router *r, struct router_subscriber *s,
     struct bytes full;
     const struct router_receiver *old =
         router_subscription(r, s, number, &full);
-    if (!is_name(full)) {
+    if (!router_is_name(full)) {
         r->transients[old->qos] -= !old->durable;
         r->transients[o->qos] += !o->durable;
     }

@@ -106,6 +106,8 @@ void router_destroy(struct router *r);
 /* The node id may be learned later. */
 void router_set_node(struct router *r, uint64_t self_node);
 
+/* Whether a subscription's full name joins a group or a stream. */
+bool router_is_name(struct bytes full);
 /* Adds a subscription by its full name, which is new to the subscriber, with
  * the options of `o`. True if it is the first one here of a filter that others
  * must know of. What begins with $share or $queue is only kept: no message has

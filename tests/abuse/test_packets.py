@@ -430,5 +430,27 @@ class Topics(Base):
         self.assertEqual(sorted(published), [0, 1, 2])
 
 
+class Groups(Base):
+    options = ("shared_group $share linger_s=1",)  # or 10,000 queues would wait for their consumer
+
+    def test_the_groups_of_a_client_have_a_limit(self):
+        """They all end in one log entry, during which no node sends heartbeats."""
+        limit = 32768
+        c = self.client("collector", version=5, timeout=60, clean=False, expiry=60)
+        filters = ["$queue/many/%d" % i for i in range(limit + 1)]
+        for at in range(0, limit, 4096):
+            self.assertEqual(set(c.subscribe(filters[at:at + 4096])), {0})
+        c.subscribe([filters[limit], "$share/g/many", filters[0], "plain"], wait=False)
+        answer = c.expect(mqtt.SUBACK)
+        self.assertEqual(list(answer.reasons), [0x97, 0x97, 0, 0])
+        self.assertIn(b"32,768 shared subscriptions", answer.properties)
+        c.disconnect()
+        c = self.client("collector", version=5, timeout=60, clean=False)
+        self.assertEqual(list(c.subscribe(filters[limit])), [0x97])
+        self.assertEqual(c.unsubscribe(filters[0]).reasons, [0])
+        self.assertEqual(list(c.subscribe([filters[limit], filters[0]])), [0, 0x97])
+        c.disconnect()
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2, warnings="ignore")

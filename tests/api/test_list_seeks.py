@@ -180,12 +180,14 @@ class CostTest(SeekCase):
                    "/subscriptions?page={last}")
 
     def test_queues(self):
-        worker = self.client("worker")
-        self.check(lambda rows: worker.subscribe([f"$queue/jobs/{n}" for n in rows], 0), 50_000,
-                   "/shared_groups?page={last}")
-        worker.close()  # with a sanitizer, this keeps the node busy well into the next test
-        path = "/api/v5/subscriptions?clientid=worker"
-        wait_until(lambda: self.node.api(path)[1].get("data") == [], 120, "the subscriptions end")
+        workers = [self.client(f"worker-{n}") for n in range(2)]
+        self.check(lambda rows: workers[rows[0] // 25_000].subscribe(
+            [f"$queue/jobs/{n}" for n in rows], 0), 50_000, "/shared_groups?page={last}")
+        for n, worker in enumerate(workers):
+            worker.close()  # with a sanitizer, this keeps the node busy well into the next test
+            path = f"/api/v5/subscriptions?clientid=worker-{n}"
+            wait_until(lambda path=path: self.node.api(path)[1].get("data") == [], 120,
+                       "the subscriptions end")
 
     def test_retained_messages(self):
         self.check(lambda rows: self.node.api("/api/v5/publish/bulk", "POST", [

@@ -7,6 +7,10 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
 
+/* A client's subscriptions that join a group. They all end in one log entry,
+ * which takes each node about 10 us for each, and must not outlast a lease. */
+#define SUBSCRIBE_MEMBERSHIPS_MAX 32768U
+
 void subscribe_begin(struct session *s, const struct subscribe_request *r);
 void subscribe_back(struct session_host *h, struct exchange_subscribe *x);
 /* Those of a session that was there before. */
