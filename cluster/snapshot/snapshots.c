@@ -46,6 +46,7 @@ struct snapshots {
     uint64_t highest; /* node that has used its place; bounds the loops */
     struct snapshot_receive *receiving;
     struct thread *remover; /* of a discarded snapshot, or NULL */
+    _Atomic bool removing;  /* that thread is still at work */
     bool stopped; /* no events any more */
     bool staged;  /* the staging directory is in use by what was received */
     uint64_t pause_ms;  /* of the last pause; 0: the last snapshot did fit */
@@ -394,7 +395,7 @@ void snapshots_receive(struct snapshots *s, struct channel *channel,
         channel_close(channel);
         return;
     }
-    if (s->receiving != NULL || s->staged || s->state == NULL) {
+    if (s->receiving != NULL || s->staged || s->removing || s->state == NULL) {
         log_notice("cluster",
                    "snapshot refused peer_node=%llu reason=\"another snapshot "
                    "is being received or installed\"",
@@ -494,8 +495,9 @@ void snapshots_unstage(struct snapshots *s)
 
 static void remove_staging(void *arg)
 {
-    const struct snapshots *s = arg;
+    struct snapshots *s = arg;
     (void)dir_remove(s->opt.staging);
+    s->removing = false;
 }
 
 /* Unlinking a large file can take seconds. If it fails, or no thread can be
@@ -504,7 +506,11 @@ void snapshots_discard(struct snapshots *s)
 {
     assert(s->remover == NULL);
     snapshots_unstage(s);
+    s->removing = true;
     s->remover = thread_try_start("snapshot-remove", remove_staging, s);
+    if (s->remover == NULL) {
+        s->removing = false;
+    }
 }
 
 void snapshots_message(struct snapshots *s, struct inbox_item *item)

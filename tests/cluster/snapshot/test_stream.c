@@ -378,16 +378,20 @@ Test(snapshot_stream, a_discarded_snapshot_frees_its_space)
     struct buf frames = {0};
     record(&frames);
     wire_encode(&frames, WIRE_SNAPSHOT_END, (struct bytes){0});
-    for (int i = 0; i < 2; i++) { /* the next one follows at once */
+    for (int taken = 0; taken < 2;) { /* it refuses while it removes */
         int fds[2];
         socket_pair(fds);
         received = NULL;
         snapshots_receive(s, &(struct channel){.fd = fds[1]}, 1,
                           buf_bytes(&frames));
-        run_until(receiver_ended);
-        cr_assert(received->ok, "%s", received->why);
-        snapshots_message(s, &received->item);
+        if (snapshots_receiving(s)) {
+            run_until(receiver_ended);
+            cr_assert(received->ok, "%s", received->why);
+            snapshots_message(s, &received->item);
+            taken++;
+        }
         close(fds[0]);
+        usleep(1000);
     }
     snapshots_stop(s);
     snapshots_destroy(s);
