@@ -166,7 +166,7 @@ void cluster_pressure_status(const struct cluster *c,
         .budget = p->verdict.budget,
         .usable = p->usable.bytes,
         .low = p->verdict.low,
-        .awaits_snapshot = p->verdict.stuck && core_is_omitted(c->core),
+        .awaits_snapshot = p->verdict.stuck && core_is_left_out(c->core),
     };
 }
 

@@ -692,9 +692,9 @@ bool core_follows(const struct core *c)
     return !core_is_leader(c) && consensus_leader(c->raft) != 0;
 }
 
-bool core_is_omitted(const struct core *c)
+bool core_is_left_out(const struct core *c)
 {
-    return monitor_is_omitted(c);
+    return monitor_is_left_out(c);
 }
 
 uint64_t core_applied(const struct core *c)

@@ -225,7 +225,7 @@ enum cluster_role core_role(const struct core *c);
 /* Is another node known to be the leader? */
 bool core_follows(const struct core *c);
 /* Do the other nodes go on without this one? */
-bool core_is_omitted(const struct core *c);
+bool core_is_left_out(const struct core *c);
 uint64_t core_applied(const struct core *c);
 /* See cluster_peek(). */
 bool core_peek(const struct core *c, uint64_t index, struct bytes *out,

@@ -7,6 +7,8 @@
 
 /* Between attempts to hand over, and between snapshots for one node. */
 #define RETRY_MS 3000u
+/* It doubles so often for a node that stays stuck after its snapshots. */
+#define RETRY_DOUBLINGS_MAX 6U
 
 static void store_fault(const struct core *c)
 {
@@ -67,7 +69,7 @@ static bool is_stuck(const struct core *c)
 
 bool repair_awaits_snapshot(const struct core *c)
 {
-    return c->repair.overtook && is_stuck(c) && monitor_is_omitted(c);
+    return c->repair.overtook && is_stuck(c) && monitor_is_left_out(c);
 }
 
 bool repair_isolates(const struct core *c)
@@ -124,6 +126,9 @@ static void send_snapshots(struct core *c)
 {
     uint64_t peers = c->met & consensus_members(c->raft);
     CLUSTER_FOREACH_NODE (id, peers) {
+        if (c->reports[id].snapshot_room == 0) {
+            c->repair.doublings[id] = 0;
+        }
         if (repair_intact(c, CLUSTER_NODE_BIT(id)) == 0) {
             (void)send_snapshot(c, id);
         } else if (needs_smaller_state(c, id) && send_snapshot(c, id)) {
@@ -148,13 +153,17 @@ void core_bypass_log(struct core *c, uint64_t node)
 
 void core_snapshot_sent(struct core *c, uint64_t node, bool ok)
 {
-    c->repair.send_at[node] = c->now + RETRY_MS;
+    uint8_t *doublings = &c->repair.doublings[node];
+    c->repair.send_at[node] = c->now + ((uint64_t)RETRY_MS << *doublings);
+    if (ok && *doublings < RETRY_DOUBLINGS_MAX) {
+        ++*doublings;
+    }
     consensus_snapshot_sent(c->raft, node, ok);
 }
 
 void repair_tick(struct core *c)
 {
-    c->repair.overtook &= monitor_is_omitted(c);
+    c->repair.overtook = repair_awaits_snapshot(c);
     if (repair_suspends(c)) {
         core_close_own(c);
     }

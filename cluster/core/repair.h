@@ -23,6 +23,7 @@ struct repair {
     /* The leader's next attempts, in boot_ms. */
     uint64_t hand_over_at;
     uint64_t send_at[CLUSTER_NODES_MAX + 1];
+    uint8_t doublings[CLUSTER_NODES_MAX + 1]; /* of the pause before send_at */
 };
 
 /* The node neither applies entries nor serves clients. */

@@ -2,13 +2,15 @@
 itself after deletions."""
 import contextlib
 import os
+import shutil
 import time
 import unittest
 
 import mqtt
 from ctl import ctl
 from harness import Cluster, bulk_options, wait_until
-from test_disk_bounds import LARGE, cluster_on_disks, publish_each, publisher, take_space
+from test_disk_bounds import (LARGE, MIB, cluster_on_disks, publish_each, publisher, resize_disk,
+                              take_space)
 from test_resources import metric
 from test_storage import data
 
@@ -101,6 +103,40 @@ class StuckNodeTest(unittest.TestCase):
             self.expect_return_after_purge(
                 c, "$queue/old", lambda: self.assertEqual(publish_each(p, ["jobs"], b"x"), 0))
             self.assertLessEqual(c.nodes[-1].log_count("snapshot received"), 2)
+
+    def test_it_returns_after_a_restart(self):
+        with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
+            small = c.nodes[-1]
+            self.overfill(c)
+            self.assertEqual(publish_each(publisher(c.nodes[0]), ["jobs"] * 100, LARGE), 0)
+            for megabytes in range(67, 128, 3):  # the log's waiting write comes first
+                resize_disk(small, megabytes)
+                time.sleep(2)
+                if shutil.disk_usage(data(small)).free > MIB:
+                    break
+            self.assertFalse(small.serving())
+            small.kill()
+            failures = small.log_count("no space to write the state")
+            small.start()
+            wait_until(lambda: small.log_count("no space to write the state") > failures, 60,
+                       "the checkpoint takes the free space again")
+            self.expect_return_after_purge(c)
+
+    def test_a_restarted_node_with_a_cut_link_discards_one_snapshot_at_most(self):
+        with Cluster(3, options=self.OPTIONS, relayed=True) as c:
+            self.fill_map_with_two_queues(c)
+            small, leader = c.nodes[-1], c.leader()
+            other, = (node for node in c.nodes[:2] if node is not leader)
+            c.network.cut(other.number, small.number)
+            small.kill()
+            time.sleep(3)  # the others declare it down
+            small.start()
+            time.sleep(8)  # it catches up, and no longer counts as slow
+            p = publisher(leader)
+            ctl(leader, "queues", "purge", "$queue/old", "--yes")
+            wait_until(lambda: self.assertEqual(publish_each(p, ["jobs"], b"x"), 0) or
+                       small.log_count("snapshot installed"), 60, "a snapshot")
+            self.assertLessEqual(small.log_count("discarded a snapshot"), 1)
 
 
 if __name__ == "__main__":

@@ -150,10 +150,11 @@ static void report_snapshot_room(uint64_t bytes)
     core_report_resources(nodes[follower].core, &r);
 }
 
-Test(full_disk, a_stuck_node_gets_a_snapshot_only_if_it_fits,
-     .init = cluster_start, .fini = cluster_end)
+enum { STATE_BYTES = 5000 };
+
+static void fill_disk(void)
 {
-    enum { STATE_BYTES = 5000 };
+    cluster_start();
     leader = leader_id();
     follower = follower_id();
     report_snapshot_room(STATE_BYTES);
@@ -166,6 +167,23 @@ Test(full_disk, a_stuck_node_gets_a_snapshot_only_if_it_fits,
     core_position(nodes[leader].core, &position);
     core_checkpointed(nodes[leader].core, buf_bytes(&position), STATE_BYTES);
     buf_close(&position);
+}
+
+TestSuite(full_disk, .init = fill_disk, .fini = cluster_end);
+
+Test(full_disk, the_pause_doubles_while_snapshots_do_not_help)
+{
+    static const uint64_t pauses_s[] = {3, 6, 12, 24, 48, 96, 192, 192};
+    report_snapshot_room(STATE_BYTES + 1);
+    cr_assert_lt(time_to_snapshot(SOON_MS), SOON_MS);
+    for (size_t i = 0; i < sizeof pauses_s / sizeof *pauses_s; i++) {
+        finish_transfer();
+        cr_assert_eq((time_to_snapshot(200000) + 500) / 1000, pauses_s[i]);
+    }
+}
+
+Test(full_disk, a_stuck_node_gets_a_snapshot_only_if_it_fits)
+{
     cr_assert_eq(time_to_snapshot(10000), UINT64_MAX);
 
     report_snapshot_room(STATE_BYTES + 1);
@@ -201,7 +219,7 @@ static void outrun_snapshot(void)
     core_turn(nodes[follower].core, now, wall_ms(follower));
     core_report_resources(nodes[follower].core, &r);
     run(HEALTH_OMIT_MS + (2 * LEASE));
-    cr_assert(core_is_omitted(nodes[follower].core));
+    cr_assert(core_is_left_out(nodes[follower].core));
     struct buf position = {0};
     core_position(nodes[leader].core, &position);
     commit_entries();
