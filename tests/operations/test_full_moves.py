@@ -26,6 +26,8 @@ def reject(consumer, job):
 
 
 class FullQueue(FullNode):
+    failing_nodes_max = 0  # whose checkpoints may run out of space
+
     def fill_bystander(self):
         ctl(self.node, "groups", "set", BYSTANDER, "declared=true")
         for n in range(200):
@@ -55,8 +57,8 @@ class FullQueue(FullNode):
 
     def assert_healthy(self):
         self.consume(BYSTANDER, 200)
-        for node in self.node.cluster.nodes:
-            self.assertEqual(node.log_count(NO_SPACE), 0, self.diagnosis())
+        failing = [node.number for node in self.node.cluster.nodes if node.log_count(NO_SPACE)]
+        self.assertLessEqual(len(failing), self.failing_nodes_max, self.diagnosis())
 
     def delete_all_letters(self, count):
         def is_done():
@@ -144,12 +146,19 @@ class FollowersTest(Moves, unittest.TestCase):
     node_count = 3
     options = ()
     payload = GrowthTest.payload
+    failing_nodes_max = 1  # the budget is a majority's, so that of the follower with more room
 
     @contextlib.contextmanager
     def disk(self):
         _, second, third = self.node.cluster.nodes
         with small_disk(data(second), 64), small_disk(data(third), 64):
             yield
+
+    def assert_recovers(self):
+        super().assert_recovers()
+        for node in self.node.cluster.nodes:
+            node.wait_serving(120)
+            node.wait_for_checkpoint()
 
     def fill_queue(self, *policy):
         if not self.node.is_leader():
