@@ -300,8 +300,11 @@ static struct strain measure_strain(const struct health *h, uint64_t id,
     uint64_t limit_ms = (uint64_t)h->lease_ms + HEALTH_MARK_MS;
     limit_ms = limit_ms > HEALTH_LATE_MIN_MS ? limit_ms : HEALTH_LATE_MIN_MS;
 
+    /* It refuses its publishers, and only dropping out gets it a snapshot. */
+    bool stuck = r->snapshot_room != 0;
+
     struct strain s = {
-        .slow = r->behind || hangs || late_ms >= HEALTH_LATE_MS,
+        .slow = r->behind || hangs || stuck || late_ms >= HEALTH_LATE_MS,
         .outpaced = r->disk_low ? m->fast_with_disk : m->fast,
         /* The others need spare memory for a voter's clients. */
         .small = r->memory_low && (votes ? m->memory_ample : m->memory_enough),

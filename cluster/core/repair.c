@@ -119,15 +119,16 @@ static bool needs_smaller_state(const struct core *c, uint64_t node)
         ((c->roster.live | c->outdated) & CLUSTER_NODE_BIT(node)) == 0;
     bool fits =
         c->state_bytes != 0 && c->state_bytes < c->reports[node].snapshot_room;
-    return is_out && fits && !c->store_reports[node].snapshot_paused;
+    return is_out && fits && !c->store_reports[node].snapshot_paused &&
+           c->now >= c->repair.stuck[node].until_ms;
 }
 
 static void send_snapshots(struct core *c)
 {
     uint64_t peers = c->met & consensus_members(c->raft);
     CLUSTER_FOREACH_NODE (id, peers) {
-        if (c->reports[id].snapshot_room == 0) {
-            c->repair.doublings[id] = 0;
+        if ((c->roster.live & CLUSTER_NODE_BIT(id)) != 0) {
+            c->repair.stuck[id] = (struct repair_pause){0};
         }
         if (repair_intact(c, CLUSTER_NODE_BIT(id)) == 0) {
             (void)send_snapshot(c, id);
@@ -153,10 +154,11 @@ void core_bypass_log(struct core *c, uint64_t node)
 
 void core_snapshot_sent(struct core *c, uint64_t node, bool ok)
 {
-    uint8_t *doublings = &c->repair.doublings[node];
-    c->repair.send_at[node] = c->now + ((uint64_t)RETRY_MS << *doublings);
-    if (ok && *doublings < RETRY_DOUBLINGS_MAX) {
-        ++*doublings;
+    c->repair.send_at[node] = c->now + RETRY_MS;
+    struct repair_pause *pause = &c->repair.stuck[node];
+    if (ok) {
+        pause->until_ms = c->now + ((uint64_t)RETRY_MS << pause->doublings);
+        pause->doublings += pause->doublings < RETRY_DOUBLINGS_MAX ? 1U : 0U;
     }
     consensus_snapshot_sent(c->raft, node, ok);
 }

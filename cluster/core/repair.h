@@ -16,6 +16,12 @@
 
 struct core;
 
+/* Between the snapshots for a full node, until it has joined again. */
+struct repair_pause {
+    uint64_t until_ms;
+    unsigned doublings;
+};
+
 struct repair {
     enum cluster_data_fault fault;
     bool keeps_log; /* the snapshot that is being installed */
@@ -23,7 +29,7 @@ struct repair {
     /* The leader's next attempts, in boot_ms. */
     uint64_t hand_over_at;
     uint64_t send_at[CLUSTER_NODES_MAX + 1];
-    uint8_t doublings[CLUSTER_NODES_MAX + 1]; /* of the pause before send_at */
+    struct repair_pause stuck[CLUSTER_NODES_MAX + 1];
 };
 
 /* The node neither applies entries nor serves clients. */

@@ -122,6 +122,25 @@ class StuckNodeTest(unittest.TestCase):
                        "the checkpoint takes the free space again")
             self.expect_return_after_purge(c)
 
+    def test_it_drops_out_and_returns_if_it_has_caught_up_only_in_memory(self):
+        with Cluster(3, options=self.OPTIONS) as c:
+            small = c.nodes[-1]
+            self.limit_map(small, 100)
+            for queue in "old", "jobs":
+                ctl(c.nodes[0], "groups", "set", "$queue/" + queue, "declared=true")
+            self.assertEqual(publish_each(publisher(c.nodes[0]), ["old"] * 500, LARGE), 0)
+            small.wait_for_checkpoint()
+            small.kill()
+            p = publisher(c.leader())
+            self.assertEqual(publish_each(p, ["jobs"] * 4, bytes(15_900_000)), 0)
+            small.start()
+            wait_until(lambda: small.log_count("no space to write the state"), 60, "it is full")
+            time.sleep(5)  # it joins
+            ctl(c.nodes[0], "queues", "purge", "$queue/old", "--yes")
+            wait_until(lambda: small.log_count("snapshot installed"), 60, "a snapshot")
+            small.wait_serving(120)
+            self.assertEqual(publish_each(publisher(small), ["jobs"], b"x"), 0)
+
     def test_a_restarted_node_with_a_cut_link_discards_one_snapshot_at_most(self):
         with Cluster(3, options=self.OPTIONS, relayed=True) as c:
             self.fill_map_with_two_queues(c)

@@ -225,6 +225,18 @@ Test(health, a_low_disk_counts_only_when_it_holds_the_others_back)
     cr_assert_eq(health.nodes[2].cause, CLUSTER_CAUSE_DISK_FULL);
 }
 
+Test(health, a_stuck_node_is_dropped_only_if_a_majority_has_disk_space)
+{
+    resources[2].disk_low = resources[3].disk_low = true;
+    resources[2].snapshot_room = 1;
+    run(30000);
+    cr_assert_eq(ever_omitted | ever_due, 0);
+    resources[3].disk_low = false;
+    run(30000);
+    cr_assert_eq(ever_due, BIT(2));
+    cr_assert_eq(health.nodes[2].cause, CLUSTER_CAUSE_DISK_FULL);
+}
+
 Test(health, a_silent_voter_is_no_part_of_a_healthy_majority)
 {
     silent = BIT(3);
