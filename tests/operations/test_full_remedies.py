@@ -122,7 +122,8 @@ class MemoryTest(Remedies, unittest.TestCase):
         """LMDB keeps the memory of its largest transaction, which no remedy frees."""
         for first in range(0, 100_000, self.window):
             topics = ["$delayed/900;id=%d/close" % n for n in range(first, first + self.window)]
-            self.assertEqual(self.send(topics, False), len(topics), "after %d time-outs" % first)
+            if self.send(topics, False) < len(topics):
+                self.fail(f"refused after {first} time-outs\n{self.diagnosis()}")
         metrics = self.node.api("/api/v5/prometheus/stats")[1]
         count, size = (int(re.search(r"(?m)^avocet_checkpoint_%s (\d+)" % name, metrics)[1])
                        for name in ("count", "bytes"))
