@@ -107,7 +107,7 @@ class FactsTest(BusyCase):
         self.settle()
         self.wait(".chart svg", "Backlog: Unfinished jobs 10")
         self.wait(".chart svg",
-                  "Messages per second: Received 20/s, Finished 20/s, Dead letters 0/s")
+                  "Messages per second: Received 20/s, Left the queue 20/s, Dead letters 0/s")
 
     def test_an_exemption_from_a_wide_pause_is_announced_shown_and_ended(self):
         queue = group("$share/wide/t")
