@@ -63,6 +63,11 @@ static void log_disk_change(const struct cluster *c, bool low)
     }
 }
 
+static bool awaits_snapshot(const struct cluster *c)
+{
+    return c->pressure.verdict.stuck && core_is_left_out(c->core);
+}
+
 static void assess_disk(struct cluster *c, uint64_t now_ms)
 {
     struct cluster_pressure *p = &c->pressure;
@@ -70,6 +75,7 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     p->usage.pending = core_bytes_since_checkpoint(c->core);
     p->usage.log_full = log_writer_full(c->writer);
     p->verdict = space_assess(&p->usage, was_low);
+    log_writer_yield(c->writer, awaits_snapshot(c));
     pressure_steer_log(c->core, &p->verdict, &p->reclaim_ms, now_ms);
     if (p->verdict.low != was_low) {
         log_disk_change(c, p->verdict.low);
@@ -166,7 +172,7 @@ void cluster_pressure_status(const struct cluster *c,
         .budget = p->verdict.budget,
         .usable = p->usable.bytes,
         .low = p->verdict.low,
-        .awaits_snapshot = p->verdict.stuck && core_is_left_out(c->core),
+        .awaits_snapshot = awaits_snapshot(c),
     };
 }
 

@@ -489,7 +489,7 @@ if(TARGET avocetd)
   # There, these start a cluster for each shortage.
   set_tests_properties(system_disk_bounds system_draining system_shortages PROPERTIES TIMEOUT 900)
   deep_only(system_stuck_nodes)
-  set_tests_properties(system_stuck_nodes PROPERTIES TIMEOUT 900)
+  set_tests_properties(system_stuck_nodes PROPERTIES TIMEOUT 1800)
 
   # Long tests start first, so that short ones fill the gaps at the end. The longest,
   # and those that take several slots, must not wait until the very end.

@@ -286,9 +286,8 @@ bool monitor_is_left_out(const struct core *c)
     const struct monitor *m = &c->monitor;
     bool has_verdict =
         m->verdict_at != 0 && elapsed(c, m->verdict_at) <= 2 * c->opt.lease_ms;
-    return monitor_is_omitted(c) ||
-           (c->proposer.incarnation == 0 && has_verdict &&
-            !m->verdict.needs_all && !core_is_leader(c));
+    return (monitor_is_omitted(c) || c->proposer.incarnation == 0) &&
+           has_verdict && !m->verdict.needs_all && !core_is_leader(c);
 }
 
 bool monitor_is_frozen(const struct core *c)

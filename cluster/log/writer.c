@@ -44,7 +44,7 @@ struct log_writer {
     struct inbox *done;
     struct inbox *in;
     struct thread *thread;
-    _Atomic bool full;
+    _Atomic bool full, yields;
     struct inbox_item *unposted_first, *unposted_last;
     uint32_t version; /* the format that was asked for */
     /* below: the log thread's */
@@ -289,7 +289,9 @@ static bool commit(struct log_writer *w, uint64_t incarnation)
         if (w->stop) {
             return false;
         }
-        (void)inbox_wait(w->in, wait_ms); /* jobs just queue up */
+        do {
+            (void)inbox_wait(w->in, wait_ms); /* jobs just queue up */
+        } while (!w->stop && atomic_load(&w->yields));
         make_room(w);
         wait_ms =
             wait_ms * 2 > (int)RETRY_MAX_MS ? (int)RETRY_MAX_MS : wait_ms * 2;
@@ -428,6 +430,11 @@ void log_writer_write(struct log_writer *w, const struct core_write *write)
 bool log_writer_full(const struct log_writer *w)
 {
     return atomic_load_explicit(&w->full, memory_order_relaxed);
+}
+
+void log_writer_yield(struct log_writer *w, bool yields)
+{
+    atomic_store(&w->yields, yields);
 }
 
 void log_writer_incarnation(struct log_writer *w, uint64_t incarnation)

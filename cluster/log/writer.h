@@ -37,6 +37,9 @@ void log_writer_write(struct log_writer *w, const struct core_write *write);
 void log_writer_flush(struct log_writer *w);
 /* A commit waits for space. Any thread. */
 bool log_writer_full(const struct log_writer *w);
+/* While `yields`, such a commit is not retried, so that it leaves new space to
+ * a snapshot. Any thread. */
+void log_writer_yield(struct log_writer *w, bool yields);
 void log_writer_incarnation(struct log_writer *w, uint64_t incarnation);
 /* Raises the log's format to the newest that the cluster's feature level
  * allows; cheap if the level is not new. On a full disk the log keeps its

@@ -14,6 +14,8 @@ from test_disk_bounds import (LARGE, MIB, cluster_on_disks, publish_each, publis
 from test_resources import metric
 from test_storage import data
 
+NO_SPACE = "no space to write the state"
+
 
 class StuckNodeTest(unittest.TestCase):
     OPTIONS = ("max_queue_disk 700MiB", *bulk_options())
@@ -30,6 +32,10 @@ class StuckNodeTest(unittest.TestCase):
             time.sleep(pause_s)
         self.fail("the node does not drop out")
 
+    def overfill_disk(self, c):
+        self.overfill(c)
+        self.assertEqual(publish_each(publisher(c.nodes[0]), ["jobs"] * 100, LARGE), 0)
+
     def limit_map(self, node, megabytes):
         self.assertEqual(node.terminate(), 0)
         with open(node.config, "a") as config:
@@ -45,29 +51,38 @@ class StuckNodeTest(unittest.TestCase):
         reader.subscribe("kept/#", 1)
         self.assertCountEqual([reader.message().topic for _ in self.KEPT], self.KEPT)
 
-    def expect_return_after_space_is_freed(self, free):
-        with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
-            small = c.nodes[-1]
-            take_space(small, 3)
-            self.overfill(c)
-            failures = small.log_count("no space to write the state")
-            free(small)
-            wait_until(lambda: small.log_count("no space to write the state") > failures, 60,
-                       "the checkpoint takes the freed space, and still does not fit")
-            self.expect_return_after_purge(c)
+    def add_space_for_a_snapshot(self, node, after_step=lambda: None):
+        """A small checkpoint can use up a step for good. The steps end when a checkpoint has
+        failed, and has given its space back."""
+        for megabytes in range(67, 128, 3):
+            resize_disk(node, megabytes)
+            after_step()
+            failures = node.log_count(NO_SPACE)
+            wait_until(lambda before=failures: node.log_count(NO_SPACE) > before, 60,
+                       "the checkpoint still does not fit")
+            time.sleep(3)  # the log would retry meanwhile
+            if shutil.disk_usage(data(node)).free > MIB:
+                return
+        self.fail("the node keeps all space")
 
     def test_it_returns_if_its_disk_gains_less_space_than_the_backlog_needs(self):
-        self.expect_return_after_space_is_freed(lambda node: os.remove(data(node, "other")))
+        with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
+            self.overfill_disk(c)
+            self.add_space_for_a_snapshot(c.nodes[-1])
+            self.expect_return_after_purge(c)
 
     def test_it_returns_after_another_program_has_briefly_used_that_space(self):
-        def free_twice(node):
-            os.remove(data(node, "other"))
+        def intrude():
             time.sleep(0.25)
-            with contextlib.suppress(OSError):  # the checkpoint came first
-                take_space(node, 1)
+            with contextlib.suppress(OSError):  # the node came first
+                take_space(c.nodes[-1], 1)
             time.sleep(0.25)
-            os.remove(data(node, "other"))
-        self.expect_return_after_space_is_freed(free_twice)
+            os.remove(data(c.nodes[-1], "other"))
+
+        with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
+            self.overfill_disk(c)
+            self.add_space_for_a_snapshot(c.nodes[-1], intrude)
+            self.expect_return_after_purge(c)
 
     def test_it_returns_if_its_map_is_full(self):
         """A small map also stops its log. With a large one, it only stops applying that."""
@@ -107,19 +122,10 @@ class StuckNodeTest(unittest.TestCase):
     def test_it_returns_after_a_restart(self):
         with cluster_on_disks(3, 1024, 64, self.OPTIONS) as c:
             small = c.nodes[-1]
-            self.overfill(c)
-            self.assertEqual(publish_each(publisher(c.nodes[0]), ["jobs"] * 100, LARGE), 0)
-            for megabytes in range(67, 128, 3):  # the log's waiting write comes first
-                resize_disk(small, megabytes)
-                time.sleep(2)
-                if shutil.disk_usage(data(small)).free > MIB:
-                    break
-            self.assertFalse(small.serving())
+            self.overfill_disk(c)
             small.kill()
-            failures = small.log_count("no space to write the state")
             small.start()
-            wait_until(lambda: small.log_count("no space to write the state") > failures, 60,
-                       "the checkpoint takes the free space again")
+            self.add_space_for_a_snapshot(small)
             self.expect_return_after_purge(c)
 
     def test_it_drops_out_and_returns_if_it_has_caught_up_only_in_memory(self):
@@ -134,7 +140,7 @@ class StuckNodeTest(unittest.TestCase):
             p = publisher(c.leader())
             self.assertEqual(publish_each(p, ["jobs"] * 4, bytes(15_900_000)), 0)
             small.start()
-            wait_until(lambda: small.log_count("no space to write the state"), 60, "it is full")
+            wait_until(lambda: small.log_count(NO_SPACE), 60, "it is full")
             time.sleep(5)  # it joins
             ctl(c.nodes[0], "queues", "purge", "$queue/old", "--yes")
             wait_until(lambda: small.log_count("snapshot installed"), 60, "a snapshot")

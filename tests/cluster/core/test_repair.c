@@ -252,6 +252,15 @@ Test(old_snapshot, the_node_applies_again_when_it_has_space)
     cr_assert(follower_is_current());
 }
 
+Test(old_snapshot, the_node_is_not_left_out_without_a_leader)
+{
+    link_set(leader, follower, false);
+    link_set(leader, third_id(), false);
+    link_set(follower, third_id(), false);
+    run(UINT64_C(3) * LEASE);
+    cr_assert_not(core_is_left_out(nodes[follower].core));
+}
+
 Test(old_snapshot, the_node_applies_again_when_the_majority_needs_it)
 {
     commit_entries();
