@@ -109,7 +109,8 @@ class StuckNodeTest(unittest.TestCase):
         with Cluster(3, options=self.OPTIONS) as c:
             self.fill_map_with_two_queues(c)
             self.expect_return_after_purge(c, "$queue/old")
-            self.assertEqual(c.nodes[-1].log_count("snapshot received"), 1)
+            # The purge takes several entries, so it can overtake the first snapshot.
+            self.assertIn(c.nodes[-1].log_count("snapshot received"), (1, 2))
 
     def test_it_returns_to_a_busy_cluster_after_older_data_is_deleted(self):
         with Cluster(3, options=self.OPTIONS) as c:
