@@ -23,7 +23,7 @@ enum {
     REPORT_SATURATED = 4,
     REPORT_NO_ROOM = 8
 };
-enum { VERDICT_ACTIVE = 1, VERDICT_NEEDS_ALL = 2 };
+enum { VERDICT_ACTIVE = 1, VERDICT_NEEDS_ALL = 2, VERDICT_STALLS = 4 };
 
 /* ---- encoding */
 
@@ -65,7 +65,8 @@ void health_report_decode(struct health_report *r, struct reader *in)
 void health_verdict_encode(const struct health_verdict *v, struct buf *out)
 {
     buf_add_u8(out, (uint8_t)((v->active ? VERDICT_ACTIVE : 0) |
-                              (v->needs_all ? VERDICT_NEEDS_ALL : 0)));
+                              (v->needs_all ? VERDICT_NEEDS_ALL : 0) |
+                              (v->stalls ? VERDICT_STALLS : 0)));
     buf_add_u64(out, v->lagging);
     buf_add_u64(out, v->strained);
     buf_add_u64(out, v->nodes.omitted);
@@ -83,6 +84,7 @@ void health_verdict_decode(struct health_verdict *v, struct reader *in)
     uint8_t flags = reader_u8(in);
     v->active = (flags & VERDICT_ACTIVE) != 0;
     v->needs_all = (flags & VERDICT_NEEDS_ALL) != 0;
+    v->stalls = (flags & VERDICT_STALLS) != 0;
     v->lagging = reader_u64(in);
     v->strained = reader_u64(in);
     v->nodes.omitted = reader_u64(in);

@@ -56,6 +56,7 @@ struct health_verdict {
     uint64_t strained; /* a dropped node's wait restarts while it is in here */
     bool active;       /* enough voters report for the rule to work */
     bool needs_all;    /* the voters that serve are no majority */
+    bool stalls;       /* entries wait, and none has committed for a lease */
 };
 
 void health_report_encode(const struct health_report *r, struct buf *out);

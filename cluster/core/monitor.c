@@ -287,7 +287,8 @@ bool monitor_is_left_out(const struct core *c)
     bool has_verdict =
         m->verdict_at != 0 && elapsed(c, m->verdict_at) <= 2 * c->opt.lease_ms;
     return (monitor_is_omitted(c) || c->proposer.incarnation == 0) &&
-           has_verdict && !m->verdict.needs_all && !core_is_leader(c);
+           has_verdict && !m->verdict.needs_all && !m->verdict.stalls &&
+           !core_is_leader(c);
 }
 
 bool monitor_is_frozen(const struct core *c)
@@ -432,6 +433,9 @@ void monitor_lead_step(struct core *c)
     /* A leader that is new, or was stopped, has yet to hear from the voters. */
     struct health_verdict verdict = h->verdict;
     verdict.needs_all &= elapsed(c, c->lessor.since) > c->opt.lease_ms;
+    verdict.stalls =
+        consensus_last(c->raft) > consensus_commit(c->raft) &&
+        elapsed(c, c->monitor.idle_or_applied_at) > c->opt.lease_ms;
     accept_verdict(c, &verdict);
 }
 

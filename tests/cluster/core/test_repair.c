@@ -261,6 +261,19 @@ Test(old_snapshot, the_node_is_not_left_out_without_a_leader)
     cr_assert_not(core_is_left_out(nodes[follower].core));
 }
 
+Test(old_snapshot, the_node_is_not_left_out_while_commits_stall)
+{
+    core_hold_log(nodes[follower].core, true);
+    core_hold_log(nodes[third_id()].core, true);
+    cr_assert_eq(propose(leader, 1), 0);
+    run(UINT64_C(2) * LEASE);
+    cr_assert(monitor_is_omitted(nodes[follower].core));
+    cr_assert_not(core_is_left_out(nodes[follower].core));
+    core_hold_log(nodes[third_id()].core, false);
+    run(LEASE);
+    cr_assert(core_is_left_out(nodes[follower].core));
+}
+
 Test(old_snapshot, the_node_applies_again_when_the_majority_needs_it)
 {
     commit_entries();
