@@ -489,7 +489,8 @@ if(TARGET avocetd)
   # There, these start a cluster for each shortage.
   set_tests_properties(system_disk_bounds system_draining system_shortages PROPERTIES TIMEOUT 900)
   deep_only(system_stuck_nodes)
-  set_tests_properties(system_stuck_nodes PROPERTIES TIMEOUT 1800)
+  # Alone, because starved nodes lose their leases over its messages of 16 MB.
+  set_tests_properties(system_stuck_nodes PROPERTIES TIMEOUT 1800 RUN_SERIAL TRUE)
 
   # Long tests start first, so that short ones fill the gaps at the end. The longest,
   # and those that take several slots, must not wait until the very end.
@@ -560,7 +561,7 @@ if(SANITIZE MATCHES "thread" AND TEST system_broadcast)
     system_delayed_search system_detours system_disk_bounds system_disk_budget system_faults_2
     system_faults_3 system_full_moves system_full_remedies system_gate system_keys
     system_large_lists system_letter_replay system_proxy_suites system_queue_life
-    system_side_lanes system_stuck_nodes system_timeouts_full_disk
+    system_side_lanes system_timeouts_full_disk
     PROPERTIES RUN_SERIAL TRUE)
   # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
   set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
