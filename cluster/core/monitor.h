@@ -81,8 +81,8 @@ void monitor_receive_answer(struct core *c, const struct lease_answer *a);
 /* True on a follower that is omitted or dropped, unless the majority needs it.
  */
 bool monitor_is_omitted(const struct core *c);
-/* True on a follower that is omitted or not joined, while it hears from a
- * leader that serves and commits without it. */
+/* True on a follower that is omitted or not joined, if the leader has recently
+ * reported that the cluster serves and commits without it. */
 bool monitor_is_left_out(const struct core *c);
 /* True on a dropped node at its memory limit. It must not accept or apply
  * entries, or load a snapshot. */

@@ -7,7 +7,7 @@
 
 /* Between attempts to hand over, and between snapshots for one node. */
 #define RETRY_MS 3000u
-/* It doubles so often for a node that stays stuck after its snapshots. */
+/* Limits the backoff for a node that stays stuck after its snapshots. */
 #define RETRY_DOUBLINGS_MAX 6U
 
 static void store_fault(const struct core *c)

@@ -500,8 +500,8 @@ static void remove_staging(void *arg)
     s->removing = false;
 }
 
-/* Unlinking a large file can take seconds. If it fails, or no thread can be
- * had, the space returns with the next snapshot. */
+/* Unlinking a large file can take seconds. If it fails, or the thread cannot
+ * start, the space returns with the next snapshot. */
 void snapshots_discard(struct snapshots *s)
 {
     assert(s->remover == NULL);
